@@ -7,6 +7,7 @@ function once, and `variants` calls it before each execution. A question holds e
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from itertools import product
 from math import prod
 from typing import Any, Final, NamedTuple
@@ -71,6 +72,20 @@ class Question(NamedTuple):
     def rounded(self, answer: int | None) -> int | None:
         """The class of an answer."""
         return None if answer is None else self.classes[answer.bit_length()]
+
+
+@dataclass(frozen=True, slots=True)
+class ColumnLookup:
+    """Reads one column of the newest committed row with a unique key. The value is NULL if there is no such row."""
+
+    index: Index
+    position: int
+
+    def __call__(self, *key: Any) -> Any:
+        """The value for a key."""
+        store = self.index.store
+        rows = store.get_many(store.lookup(self.index, key if len(key) == 1 else (key,)))
+        return rows[0][self.position] if rows and rows[0] else None
 
 
 def table_size(store: TableStore) -> Ask:

@@ -149,6 +149,21 @@ class DatabaseStatistics:
         typical, classes = partial(_typical_count, index, span), FINE_CLASSES if is_small else COUNT_CLASSES
         return self._estimate((table, span, is_small), questions.operands(span), compiled, typical, classes)
 
+    def looked_up(self, scan: Scan, column: Column) -> Expr | None:
+        """See `Statistics.looked_up`."""
+        known = tuple(one for one in (*scan.ensured, *scan.filters) if is_known_early(one, scan.rel))
+        if not known or column.index >= len(self.table(scan.table).columns):
+            return None
+        store = self.database.tables[scan.table]
+        for path in access_paths.paths(replace(scan, filters=known, access=None, ensured=()), self):
+            if path.is_unique and isinstance(access := path.access, (PointAccess, SeekAccess)):
+                index = store.indexes[access.index] if isinstance(access, SeekAccess) else store.primary
+                assert index is not None
+                template = f"look_up({', '.join(f'{{{at}}}' for at in range(len(access.key)))})"
+                names = (("look_up", questions.ColumnLookup(index, column.index)),)
+                return Call(column.type, True, "look_up", template, access.key, names=names)
+        return None
+
     def _has_large_table(self) -> bool:
         return self.context is not None and any(self.row_count(name) >= SMALL_TABLE for name in self.context.tables)
 

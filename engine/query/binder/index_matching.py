@@ -20,7 +20,7 @@ from exdbsql.engine.mvcc.index_inputs import is_functional
 from exdbsql.engine.query.binder.definitions import is_corrected, selected
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.value_tests import ValueTest, implication, is_implied, value_test
+from exdbsql.engine.query.binder.value_tests import ValueTest, implication, is_implied, plain_condition, value_test
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.ir.expressions import (
     Call,
@@ -187,6 +187,7 @@ class Matcher:
 
     def implies(self, conditions: Sequence[Expr], wanted: Expr, context: StatementContext | None) -> bool:
         """Whether `conditions` imply `wanted`, which was bound in `context`."""
+        wanted = plain_condition(wanted)
         if isinstance(wanted, Logical):
             combine = all if wanted.op == "and" else any
             if combine(self.implies(conditions, part, context) for part in wanted.args):
@@ -194,6 +195,7 @@ class Matcher:
         return any(self._one_implies(condition, wanted, context) for condition in conditions)
 
     def _one_implies(self, condition: Expr, wanted: Expr, context: StatementContext | None) -> bool:
+        condition = plain_condition(condition)
         if isinstance(condition, Logical):
             combine = any if condition.op == "and" else all
             if combine(self.implies((part,), wanted, context) for part in condition.args):
@@ -210,6 +212,7 @@ class Matcher:
 
     def is_ensured(self, condition: Expr, known: Expr, context: StatementContext | None) -> bool:
         """The converse of `implies`: whether `known`, which was bound in `context`, implies a condition."""
+        known = plain_condition(known)
         if tests := self._value_tests(condition, known, context):
             return self._follows(*tests, is_reversed=True)
         return self.same(condition, known, context)

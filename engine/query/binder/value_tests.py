@@ -16,12 +16,15 @@ from exdbsql.engine.query.ir.expressions import (
     InArray,
     InList,
     IsTruth,
+    Logical,
     Not,
 )
 from exdbsql.engine.query.ir.plan import used_rels
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
+_FEW_ARMS: Final = 7
+"""A longer OR stays whole, because it may become a set lookup."""
 _HOLDS: Final[dict[str, Callable[[Any, Any], bool]]] = {
     "<": operator.lt,
     "<=": operator.le,
@@ -37,6 +40,32 @@ class ValueTest(NamedTuple):
     op: str
     values: tuple[Expr, ...]
     is_array: bool = False
+
+
+def plain_condition(condition: Expr) -> Expr:
+    """A condition that is TRUE for the same rows, without ``= true``, IS TRUE or a negated OR at its top.
+
+    A test of a boolean column stays, because it is an index condition as it is.
+    """
+    while True:
+        match condition:
+            case (
+                Compare(left=test, right=Const(value=bool(value))) | Compare(left=Const(value=bool(value)), right=test)
+            ):
+                if condition.op not in ("==", "!="):
+                    return condition
+                holds = value is (condition.op == "==")
+            case IsTruth(arg=test) if not (condition.negated and test.nullable):
+                holds = condition.value is not condition.negated
+            case Not(arg=Not(arg=test)):
+                holds = True
+            case Not(arg=Logical(op="or", args=args)) if len(args) <= _FEW_ARMS:
+                return Logical(BOOLEAN, condition.nullable, "and", tuple(Not(BOOLEAN, a.nullable, a) for a in args))
+            case _:
+                return condition
+        if isinstance(test, Column) or test.type != BOOLEAN:
+            return condition
+        condition = test if holds else Not(BOOLEAN, test.nullable, test)
 
 
 def value_test(condition: Expr) -> ValueTest | None:

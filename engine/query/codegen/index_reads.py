@@ -74,7 +74,7 @@ class IndexReads:
                 return f"{module.bind('search', searcher.rows)}({module.reader}, txn, {operands})"
             case p.TidAccess():
                 made = f"{module.bind('RowFinder', RowFinder)}({module.reader}, {module.store(self.table)})"
-                values = self._listed(access.value) if access.is_list else f"[{value(access.value)}]"
+                values = self._keys([access.value], [access.is_list], [] if access.field is None else [access.field])
                 return f"{module.root.assign('finder', made)}.rows({values}, {self.items})"
             case p.UnionAccess():
                 branches = ", ".join(map(replace(self, demand=Demand(), items=True).source, access.branches))

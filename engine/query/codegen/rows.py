@@ -247,7 +247,7 @@ class RowsCompiler:
             limit = frame.assign("limit", self._count(plan.limit, "LIMIT", frame))
         stop = f"None if {limit} is None else {limit} + ({offset} or 0)" if plan.offset is not None else limit
         rows = partial(self.locks.locked_rows if plan.locks else sliced, plan, offset, stop, frame)
-        if plan.limit is None or not (plan.locks or must_wait(self.module, plan.child)):
+        if plan.limit is None or not (plan.locks or self.module.defers):
             return rows()
         with only_if(f"{limit} != 0", frame):
             return f"({rows()} if {limit} != 0 else [])"

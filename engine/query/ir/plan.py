@@ -139,10 +139,14 @@ class SearchAccess:
 
 @immutable
 class TidAccess:
-    """The rows whose ``ctid`` is `value`. With `is_list`, `value` is an IN or = ANY condition."""
+    """The rows whose ``ctid`` is `value`. With `is_list`, `value` is an IN or = ANY condition.
+
+    For a row IN, `field` is the position of ``ctid`` in the row.
+    """
 
     value: Expr
     is_list: bool
+    field: int | None = None
 
 
 @immutable

@@ -9,7 +9,7 @@ from typing import Any, Protocol, TypeAlias, TypeVar
 
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
-from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Access, Plan, Scan, holds_plan, plan_fields
 from exdbsql.engine.query.ir.statements import STATEMENT_FIELDS, Change
 from exdbsql.schema.base.recursion import recursive
@@ -75,6 +75,9 @@ class Statistics(Protocol):
 
     def count(self, table: str, access: Access) -> int | None:
         """Estimate the index entries that an access reads. None if it depends on rows, or if all tables are small."""
+
+    def looked_up(self, scan: Scan, column: Column) -> Expr | None:
+        """If a scan finds one row by a unique key, an expression for the column's newest value. Only for estimates."""
 
     def magnitude(self, expr: Expr) -> int | None:
         """Estimate a number such as a LIMIT, or the length of an array, an `InList` or an `InArray`."""

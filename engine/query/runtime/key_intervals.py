@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.keys import canonical
 from exdbsql.engine.query.ir.plan import KeyTest
-from exdbsql.engine.query.runtime.patterns import PREFIX_FUNCTIONS, next_start
+from exdbsql.engine.query.runtime.patterns import PREFIX_FUNCTIONS, matches_only, next_start
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.infinity import Infinite
@@ -45,6 +45,8 @@ def _interval(test: KeyTest, value: Any) -> Interval:
     op = test.op
     if op in PREFIX_FUNCTIONS:
         stop = next_start(start := PREFIX_FUNCTIONS[op](value))
+        if op == "~" and matches_only(value, start):
+            return point(start)
         return (0, start, False), HIGHEST if stop is None else (0, stop, False)
     if test.cast:
         low, high = _before_cast(test.cast, value)

@@ -15,6 +15,7 @@ _LONGEST_EXPRESSION: Final = 1000
 _WHOLE_GROUP: Final = re.compile(r"\((?:\?:)?(.*)\)\$?", re.DOTALL)
 _SIMPLE_ATOM: Final = re.compile(r"\\[^c]|\[\^?[^][\\^]+\]")
 _LITERALS: Final = re.compile(r"(?:(?:[^][\\.^$|?*+(){}]|\\[ -/:-@\[-`{-~])(?![?*{]))*")
+_MAY_HAVE_CASE: Final = re.compile(r"[A-Za-z]|[^ -~]")
 _ESCAPED: Final = re.compile(r"\\(.)", re.DOTALL)
 _LIKE_LITERALS: Final = re.compile(r"(?:[^%_\\]+|\\.)*", re.DOTALL)
 
@@ -24,6 +25,11 @@ def literal_start(pattern: str) -> str:
     found = _LIKE_LITERALS.match(pattern)
     start = found[0] if found else ""
     return _ESCAPED.sub(r"\1", start) if "\\" in start else start
+
+
+def caseless_start(pattern: str) -> str:
+    """Like `literal_start`, for ILIKE. It ends before the first character that may be a letter."""
+    return _MAY_HAVE_CASE.split(literal_start(pattern), 1)[0]
 
 
 def next_start(start: str) -> str | None:
@@ -47,6 +53,11 @@ def regex_start(pattern: str) -> str:
     return _ESCAPED.sub(r"\1", literals[0]) if literals else ""
 
 
+def matches_only(pattern: str, text: str) -> bool:
+    """Whether a regular expression certainly matches no other text."""
+    return any(pattern == form.format(re.escape(text)) for form in ("^{}$", "^({})$", "^(?:{})$"))
+
+
 def _is_one_branch(pattern: str) -> bool:
     """Whether a pattern certainly has no ``|`` and no ``)`` outside its groups, and no comments or options."""
     rest = _SIMPLE_ATOM.sub(".", pattern).replace("(?:", "(")
@@ -56,5 +67,10 @@ def _is_one_branch(pattern: str) -> bool:
     return all(depth >= (char == "|") for char, depth in zip(rest, depths, strict=True))
 
 
-PREFIX_FUNCTIONS: Final[dict[str, Callable[[str], str]]] = {"LIKE": literal_start, "~": regex_start, "^@": str}
+PREFIX_FUNCTIONS: Final[dict[str, Callable[[str], str]]] = {
+    "LIKE": literal_start,
+    "ILIKE": caseless_start,
+    "~": regex_start,
+    "^@": str,
+}
 """By pattern operator."""

@@ -16,6 +16,7 @@ TABLES = {"p": ", PRIMARY KEY (id)", "q": ", PRIMARY KEY (a, id)", "r": ""}
 ORDERS = ("a", "b", "a, b", "a, b, id", "b DESC, id DESC", "f DESC, c DESC, id DESC", "a, c DESC", "b NULLS FIRST, c")
 ORDERS += ("s", "t", "a, t", "c", "id", "id DESC", "a, id", "a DESC, b DESC", "s, a")
 PREDICATES = ("b IS NOT NULL", "c IS NULL", "f", "NOT f", "a IN (1, 2)", "c > 2", "s = 'ab'", "a = 1 OR b = 2")
+PREDICATES += ("NOT (f OR c > 2)", "(c > 2) = false")
 TYPES = {"<i>": "integer", "<s>": "text", "<f>": "boolean", "<t>": "timestamp", "<n>": "integer"}
 MARK = re.compile("|".join(TYPES))
 FUNCTIONS = (
@@ -43,7 +44,11 @@ class Planned:
             return self.pick(1, 1, 2, self.rng.randrange(6), self.rng.randrange(6), self.rng.randrange(-1, 30))
         if mark == "<t>":  # The session's clocks skip an hour on the first day, and repeat one on the second.
             return f"2021-{self.pick('03-28', '10-31')} 0{self.rng.randrange(5)}:{self.pick('00', '30')}"
-        return self.pick(True, False) if mark == "<f>" else self.pick("", "a", "ab", "ab", "abc", "Ab", "a_", "b")
+        return (
+            self.pick(True, False)
+            if mark == "<f>"
+            else self.pick("", "a", "ab", "ab", "abc", "Ab", "a_", "b", "1a", "1A")
+        )
 
     def values(self, template):
         return [self.value(mark) for mark in MARK.findall(template)]
@@ -58,7 +63,7 @@ class Planned:
             yield f"CREATE TABLE {name} (id bigint, a int, b int, c bigint, s varchar(9), f boolean, t timestamp{key})"
             for _ in range(self.rng.randrange(2, 9)):
                 where = self.pick("", "", "", f" WHERE {self.pick(*PREDICATES)}")
-                yield f"CREATE INDEX ON {name} ({self.pick(*ORDERS, 'lower(s)', '(a + b)')}){where}"
+                yield f"CREATE INDEX ON {name} ({self.pick(*ORDERS, 'lower(s)', '(a + b)', '(c > 2)')}){where}"
             rows = (self.row(number, name) for number in range(self.pick(3, 12, 25, 40)))
             yield f"INSERT INTO {name} VALUES {', '.join(rows)}"
         yield from (f"CREATE FUNCTION {function}" for function in FUNCTIONS)
@@ -95,6 +100,8 @@ class Planned:
             *(f"{x}.s::text LIKE <s> || '%'", f"lower({x}.s) = <s>", f"starts_with({x}.s, <s>)", f"{x}.s = <s>"),
             *(f"{x}.s ~ ('^' || <s> || '{self.pick('', '.*', 'b?', '|b', '$')}')", f"{x}.a + {x}.b = <i>"),
             *(f"{x}.t {self.pick(op, '=')} <t>::{self.pick('timestamptz', 'date')}", f"{n} <> ALL ('{{}}'::int[])"),
+            *(f"{n} {op} ANY (ARRAY[<i>, <i>])", f"{x}.s ILIKE <s> || '%'", f"{x}.s ~ ('^(' || <s> || ')$')"),
+            *(f"{n} = (SELECT a FROM p WHERE id = <i>)", f"({n}::text)::int = <i>"),
             *(re.sub(r"\b([a-z])\b", rf"{x}.\1", f"({self.pick(*PREDICATES)})") for _ in range(3)),
         )
 
@@ -110,7 +117,12 @@ class Planned:
 
     def condition(self, scope, depth):
         kind = self.rng.random()
-        if kind < 0.2:
+        if kind < 0.08:
+            form = self.pick("({}) = true", "false = ({})", "({}) = <f>", "({}) <> <f>", "({}) IS TRUE", "NOT ({})")
+            form = self.pick(form, form, "({}) IS FALSE", "({}) IS NOT TRUE", None)
+            inner = self.condition(scope, depth)
+            return form.format(inner) if form else f"NOT ({inner} OR {self.condition(scope, 0)})"
+        if kind < 0.25:
             return f"({self.condition(scope, depth)} {self.pick('OR', 'OR', 'AND')} {self.condition(scope, 0)})"
         if kind < 0.7 or depth < 1:
             return self.restriction(self.pick(*scope))

@@ -187,11 +187,11 @@ def _estimated_paths(scan: Scan, statistics: Statistics) -> list[Path]:
 def _tid_paths(conditions: Conditions, statistics: Statistics) -> Iterator[Path]:
     for one in conditions.restrictions:
         is_tid = isinstance(one.side, Call) and one.side.template.startswith("row_identifier(")
-        if is_tid and one.op == "==" and one.field is None:
+        if is_tid and one.op == "==":
             rows, used = list_length(one.value, statistics) if one.is_list else 1.0, frozenset((one.condition,))
             yield Path(
-                TidAccess(one.value, one.is_list),
-                used,
+                TidAccess(one.value, one.is_list, one.field),
+                used if one.field is None else frozenset(),
                 used,
                 partial(float, rows),
                 rows * unit_costs.GET,

@@ -29,6 +29,8 @@ _NEGATED: Final = {"<": ">=", ">": "<=", "<=": ">", ">=": "<", "==": "!=", "!=":
 _PATTERNS: Final = {
     "like({0}, {1})": ("LIKE", None),
     "like({0}, {1}, check_escape({2}))": ("LIKE", like_escape),
+    "ilike({0}, {1})": ("ILIKE", None),
+    "ilike({0}, {1}, check_escape({2}))": ("ILIKE", like_escape),
     "regexp_like({0}, {1})": ("~", None),
     "similar_to({0}, {1})": ("~", similar_to_escape),
     "similar_to({0}, {1}, check_escape({2}))": ("~", similar_to_escape),
@@ -37,6 +39,10 @@ _PATTERNS: Final = {
 """By the template of a match, its operator and the function that restates its pattern for that operator."""
 _WITH_ARRAY: Final = {
     "quantified_array({0}, {1}, compare_eq, False)": "==",
+    "quantified_array({0}, {1}, compare_lt, False)": "<",
+    "quantified_array({0}, {1}, compare_le, False)": "<=",
+    "quantified_array({0}, {1}, compare_gt, False)": ">",
+    "quantified_array({0}, {1}, compare_ge, False)": ">=",
     "quantified_array({0}, {1}, match_like, False)": "LIKE",
 }
 
@@ -76,7 +82,14 @@ class Conditions:
 
     def on(self, part: KeyPart) -> list[Restriction]:
         """The restrictions of a key part."""
-        return [one for one in self.restrictions if part.is_same(one.side)]
+        found = [one for one in self.restrictions if part.is_same(one.side)]
+        if part.matches is not None and part.expr.type == BOOLEAN:
+            for one in self.filters:
+                if part.is_same(one):
+                    found.append(Restriction(one, one, "==", e.true()))
+                elif isinstance(one, e.Not) and part.is_same(one.arg):
+                    found.append(Restriction(one, one.arg, "==", Const(BOOLEAN, False, False)))
+        return found
 
     @cached_property
     def disjunctions(self) -> list[tuple[Expr, list[Conditions]]]:

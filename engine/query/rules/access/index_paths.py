@@ -130,7 +130,7 @@ class IndexMatch:
         """The first lower bound, upper bound and IS NOT NULL of the part after the prefix."""
         found: dict[str, Restriction] = {}
         for one in self.following:
-            if one.op in ("<", "<=", ">", ">=", "IS NOT") and not one.cast:
+            if one.op in ("<", "<=", ">", ">=", "IS NOT") and not (one.cast or one.is_list):
                 found.setdefault(one.op.rstrip("="), one)
         return found
 

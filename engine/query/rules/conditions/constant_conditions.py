@@ -5,6 +5,8 @@
 | ``$1 IS NULL OR a = $1``, ``$1 IN (0, a)`` | nothing, or ``a = $1`` |
 | ``CASE WHEN $1 THEN a = $2 ELSE true END`` | ``a = $2``, or nothing |
 | ``a = coalesce($1, a)`` | ``a IS NOT NULL``, or ``a = $1`` |
+| ``(a = 1) = $1``, ``(a = 1) IS TRUE`` | ``a = 1``, or ``NOT a = 1`` |
+| ``NOT (a > 1 OR b > 2)`` | ``NOT a > 1 AND NOT b > 2`` |
 | ``WHERE 1 = 0`` | a one-time filter |
 | ``ORDER BY CASE WHEN $1 = 'x' THEN a END`` | ``ORDER BY a``, or no order |
 
@@ -20,6 +22,7 @@ from functools import partial
 from operator import is_
 from typing import Final
 
+from exdbsql.engine.query.binder.value_tests import plain_condition
 from exdbsql.engine.query.ir.expressions import (
     Call,
     Case,
@@ -79,12 +82,12 @@ def simplified(expr: Expr, statistics: Statistics) -> Expr:
     classes = set(map(type, walk(expr)))
     if Column not in classes and (known := statistics.truth(expr)) is not None:
         return _TRUE if known else _FALSE
-    simpler = expr
+    if (simpler := plain_condition(expr)) is not expr:
+        return simplified(simpler, statistics)
     match expr:
         case Logical():
             return _logical(expr, statistics)
-        case IsTruth(value=True, negated=False) | Coalesce(args=(_, Const(value=False))):
-            arg = expr.arg if isinstance(expr, IsTruth) else expr.args[0]
+        case Coalesce(args=(arg, Const(value=False))):
             return expr if (inner := simplified(arg, statistics)) is arg else inner
         case Not(arg=Logical(op=op, args=args)) if not all(map(used_rels, args)):
             negated = tuple(map(_negated, args))
@@ -99,6 +102,8 @@ def simplified(expr: Expr, statistics: Statistics) -> Expr:
                 simpler = Logical(BOOLEAN, expr.nullable, "or", (*tests, _FALSE))
         case Compare(op="==" | "<=" | ">=", left=Column() as column) if expr.right == column:
             return IsNull(BOOLEAN, False, column, True) if column.nullable else _TRUE
+        case Compare(op="==" | "!=") if expr.left.type == BOOLEAN and (decided := _with_truth(expr, statistics)):
+            simpler = decided
         case _ if not classes.isdisjoint(_CHOICES):
             simpler = _value(expr, statistics)
     return expr if simpler is expr else simplified(simpler, statistics)
@@ -123,6 +128,16 @@ def _negated(expr: Expr) -> Expr:
     if isinstance(expr, Compare) and expr.op == "!=":
         return replace(expr, op="==")
     return expr.arg if isinstance(expr, Not) else Not(BOOLEAN, expr.nullable, expr)
+
+
+def _with_truth(test: Compare, statistics: Statistics) -> Expr | None:
+    """The comparison of a condition with a parameter, with TRUE or FALSE in place of the parameter."""
+    side, value = (test.left, test.right) if used_rels(test.left) else (test.right, test.left)
+    if isinstance(side, Column) or isinstance(value, Const):
+        return None
+    if statistics.truth(value):
+        return replace(test, left=side, right=_TRUE)
+    return replace(test, left=side, right=_FALSE) if statistics.truth(_negated(value)) else None
 
 
 def _unless_null(test: Compare, statistics: Statistics) -> Expr | None:

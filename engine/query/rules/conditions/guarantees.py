@@ -45,28 +45,33 @@ def map_relations(stream: Plan, known: list[Expr], change: Callable[[Plan, list[
     return change(stream, known)
 
 
-@recursive
 def without_conditions_on(stream: Plan, outer: AbstractSet[int], taken: list[Expr]) -> Plan:
     """Move the conditions on `outer` that all rows of a stream meet to `taken`."""
+    return without_conditions(stream, lambda part: not used_rels(part).isdisjoint(outer), taken)
+
+
+@recursive
+def without_conditions(stream: Plan, is_taken: Callable[[Expr], bool], taken: list[Expr]) -> Plan:
+    """Like `without_conditions_on`, for any choice of conditions."""
 
     def local(conditions: tuple[Expr, ...]) -> tuple[Expr, ...]:
         kept: list[Expr] = []
         for part in (part for condition in conditions for part in conjuncts(condition)):
-            (taken if used_rels(part) & outer else kept).append(part)
+            (taken if is_taken(part) else kept).append(part)
         return tuple(kept)
 
     match stream:
         case Scan():
             return replace(stream, filters=local(stream.filters))
         case Filter():
-            child, conditions = without_conditions_on(stream.child, outer, taken), local(stream.conditions)
+            child, conditions = without_conditions(stream.child, is_taken, taken), local(stream.conditions)
             return replace(stream, child=child, conditions=conditions) if conditions else child
         case Join(kind="inner"):
             left, right = (
-                without_conditions_on(stream.left, outer, taken),
-                without_conditions_on(stream.right, outer, taken),
+                without_conditions(stream.left, is_taken, taken),
+                without_conditions(stream.right, is_taken, taken),
             )
             return replace(stream, left=left, right=right, conditions=local(stream.conditions))
         case Join(kind="left"):
-            return replace(stream, left=without_conditions_on(stream.left, outer, taken))
+            return replace(stream, left=without_conditions(stream.left, is_taken, taken))
     return stream

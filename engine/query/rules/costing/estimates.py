@@ -21,6 +21,7 @@ from exdbsql.engine.query.ir.plan import Join, Plan, Scan, holds_plan, used_rels
 from exdbsql.engine.query.rules.access.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing.function_rows import function_rows
+from exdbsql.engine.query.rules.costing.looked_up_values import with_looked_up_value
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN
 
@@ -197,7 +198,8 @@ def share_of(conditions: Iterable[Expr], relations: Relations, statistics: Stati
     by_rels: dict[frozenset[int], list[Expr]] = {}
     for condition in conditions:
         for part in e.conjuncts(condition):
-            by_rels.setdefault(frozenset(used_rels(part) & relations.keys()), []).append(part)
+            test = with_looked_up_value(part, relations, statistics)
+            by_rels.setdefault(frozenset(used_rels(test) & relations.keys()), []).append(test)
     share = 1.0
     for rels, parts in by_rels.items():
         if len(rels) == 1 and isinstance(scan := relations[min(rels)], Scan):
@@ -211,7 +213,8 @@ def _scan_share(scan: Scan, conditions: tuple[Expr, ...], statistics: Statistics
     local, others = list[Expr](), list[Expr]()
     for condition in conditions:
         if scan.rel in (rels := used_rels(condition)):
-            (others if len(rels) > 1 or holds_plan(condition) else local).append(condition)
+            test = with_looked_up_value(condition, {scan.rel: scan}, statistics) if holds_plan(condition) else condition
+            (others if len(rels) > 1 or holds_plan(test) else local).append(test)
     share = statistics.share(replace(scan, filters=tuple(local), access=None, ensured=())) if local else 1.0
     return share * _joint_share(others, {scan.rel: scan}, statistics) if others else share
 

@@ -9,7 +9,7 @@ from itertools import islice
 from operator import is_
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.ir.expressions import Call, Compare, Expr, Logical
+from exdbsql.engine.query.ir.expressions import Call, Compare, Expr, InList, Logical, conjuncts
 from exdbsql.engine.query.ir.plan import (
     OutputColumn,
     Plan,
@@ -20,10 +20,13 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import may_move, rejects_values
-from exdbsql.engine.query.rules.conditions.guarantees import without_conditions_on
+from exdbsql.engine.query.rules.conditions.guarantees import without_conditions, without_conditions_on
+from exdbsql.engine.query.rules.conditions.pushdown import push
 from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 _MOST_QUERIES: Final = 8
+_MOST_ARMS: Final = 4
 
 
 class Keys(NamedTuple):
@@ -43,18 +46,48 @@ def may_replan(query: Plan) -> bool:
 def keys_of(query: Plan, outer: AbstractSet[int]) -> Keys | None:
     """The equalities between the subquery of an EXISTS and the relations `outer`, on which the result does not depend.
 
-    None if there are none, or if the subquery might fail for a row that they exclude.
+    A condition that might fail for a row that they exclude is left out, so the keys are then not exact. The result is
+    None if there are no equalities, or if another part of the subquery might fail.
     """
     if not isinstance(query, Project) or not may_replan(query):
         return None
     taken: list[Expr] = []
-    stream, own = without_conditions_on(query.child, outer, taken), provided_rels(query.child)
-    pairs = [pair for condition in taken if (pair := _sides(condition, outer, own))]
-    if not pairs or used_rels(stream) & outer or any(map(_needs_correlation, walk((stream, *pairs)))):
+    stream = without_conditions(without_conditions_on(query.child, outer, taken), _may_fail, taken)
+    own = provided_rels(query.child)
+    pairs = [pair for condition in taken if (pair := _sides(condition, outer, own)) and not _may_fail(pair)]
+    if not pairs or used_rels(stream) & outer or _may_fail(stream):
         return None
     args, keys = zip(*pairs, strict=True)
     columns = tuple(OutputColumn("key", key.type, key.nullable) for key in keys)
     return Keys(args, Project(stream, keys, columns, len(keys)), len(pairs) == len(taken))
+
+
+def keys_of_arms(query: Plan, outer: AbstractSet[int]) -> list[Keys]:
+    """For a subquery that an OR ties to `outer`, the keys of each arm. The list is empty if an arm has none."""
+    if not isinstance(query, Project) or not may_replan(query):
+        return []
+    taken: list[Expr] = []
+    without_conditions_on(query.child, outer, taken)
+    for arms in map(_arms, taken):
+        if 1 < len(arms) <= _MOST_ARMS:
+            found = [
+                keys
+                for arm in arms
+                if (keys := keys_of(replace(query, child=push(query.child, conjuncts(arm))), outer))
+            ]
+            if len(found) == len(arms):
+                return found
+    return []
+
+
+def _arms(condition: Expr) -> tuple[Expr, ...]:
+    if isinstance(condition, InList) and all(map(used_rels, condition.items)):
+        return tuple(Compare(BOOLEAN, True, "==", condition.arg, item) for item in condition.items)
+    return condition.args if isinstance(condition, Logical) and condition.op == "or" else ()
+
+
+def _may_fail(value: object) -> bool:
+    return any(map(_needs_correlation, walk(value)))
 
 
 def _needs_correlation(node: object) -> bool:

@@ -23,7 +23,7 @@ from exdbsql.engine.query.rules.conditions import pushdown
 from exdbsql.engine.query.rules.costing.costs import INDEX_PROBE, cost, drivers
 from exdbsql.engine.query.rules.costing.estimates import estimate, relations_of
 from exdbsql.engine.query.rules.joins import join_order
-from exdbsql.engine.query.rules.sublinks.correlation import keys_of, map_tests, may_replan
+from exdbsql.engine.query.rules.sublinks.correlation import keys_of, keys_of_arms, map_tests, may_replan
 from exdbsql.schema.types.sql_types import BOOLEAN
 
 _SMALL_TABLE: Final = 32
@@ -113,6 +113,9 @@ def _as_in(test: Expr, rel: int) -> Expr:
             keys = keys_of(replace(query, child=pushdown.push(query.child, equal)), {rel})
         case Exists():
             keys = keys_of(test.plan, {rel})
+            if keys is None and (arms := keys_of_arms(test.plan, {rel})):
+                lists = tuple(InSubquery(BOOLEAN, True, arm.args, arm.query) for arm in arms)
+                return Logical(BOOLEAN, True, "and", (Logical(BOOLEAN, True, "or", lists), test))
         case _:
             return test
     if keys is None:
