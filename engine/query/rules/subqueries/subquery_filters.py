@@ -18,9 +18,9 @@ from collections.abc import Container, Iterator, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
-from exdbsql.engine.query.ir.expressions import Column, Compare, Const, Expr, InList, conjuncts, true
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, conjuncts, true
 from exdbsql.engine.query.ir.plan import (
     CHILD_FIELDS,
     Cut,
@@ -55,6 +55,9 @@ from exdbsql.engine.query.rules.subqueries.flatten import MOST_COPIED_NODES
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import SqlType
 
+_MOST_CALLS: Final = 10
+"""A condition with more calls on columns takes no computed output, because it would grow at each level of nesting."""
+
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Move the filters, which `pushdown` has placed directly above their subqueries, the outermost first."""
@@ -70,7 +73,7 @@ def parameterized(derived: Derived, conditions: Sequence[Expr], statistics: Stat
     if not may_move(derived):  # It would run once for each row of the other side.
         return None
     for condition in conditions:
-        derived, is_enforced = _with_condition(derived, condition, statistics)
+        derived, is_enforced = _with_condition(derived, condition, False, statistics)
         if not is_enforced:
             return None
     return replace(derived, plan=apply(derived.plan, statistics), lateral=True)
@@ -99,9 +102,9 @@ def _filtered(rels: AbstractSet[int], statistics: Statistics, relation: Plan, kn
     derived, conditions = (relation.child, relation.conditions) if isinstance(relation, Filter) else (relation, ())
     if not isinstance(derived, Derived):
         return relation
-    result, kept = derived, []
+    result, kept, acts = derived, [], has_effects(derived)
     for at, condition in enumerate((*conditions, *implied(derived.rel, known, rels))):
-        entered, is_enforced = _with_condition(result, condition, statistics)
+        entered, is_enforced = _with_condition(result, condition, acts, statistics)
         outer = used_rels(condition) - {derived.rel}
         if outer and entered is not result and not _may_depend_on(outer, result, entered, statistics):
             entered, is_enforced = result, False
@@ -136,7 +139,7 @@ def _lookups(plan: Plan, outer: AbstractSet[int], statistics: Statistics) -> Ite
             yield bool(used_rels(node.left) & outer) == bool(used_rels(node.right) & outer)
         elif isinstance(node, Filter) and isinstance(node.child, Derived) and not node.is_one_time:
             for condition in (one for one in node.conditions if used_rels(one) & outer):
-                entered, is_enforced = _with_condition(node.child, condition, statistics)
+                entered, is_enforced = _with_condition(node.child, condition, has_effects(node.child), statistics)
                 yield is_enforced and _may_depend_on(outer, node.child, entered, statistics)
         elif isinstance(node, (Filter, Join)):
             yield not used_rels(node.conditions) & outer
@@ -153,9 +156,11 @@ def _is_lookup(scan: Scan, condition: Expr, statistics: Statistics) -> bool:
     return False
 
 
-def _with_condition(derived: Derived, condition: Expr, statistics: Statistics) -> tuple[Derived, bool]:
-    """A subquery with a condition on its outputs moved inside, and whether all its rows then meet the condition."""
-    acts = has_effects(derived)
+def _with_condition(derived: Derived, condition: Expr, acts: bool, statistics: Statistics) -> tuple[Derived, bool]:
+    """A subquery with a condition on its outputs moved inside, and whether all its rows then meet the condition.
+
+    `acts` says whether the subquery has effects.
+    """
     if not may_move(condition) or (derived.is_barrier and not is_leakproof(condition, derived.rel)):
         return derived, False
     if acts and any(isinstance(part, Plan) and derived.rel in used_rels(part) for part in walk(condition)):
@@ -224,9 +229,15 @@ class _Mover:
             return None
         if sum(1 for _ in walk(tuple(used))) - len(used) > MOST_COPIED_NODES:
             return None
+        if any(type(one) is not Column and used_rels(one) for one in used) and self._is_large():
+            return None
         if not rels or (used_rels(condition) & rels and all(map(used_rels, used))):
             return push(stream, [condition])
         return _with_constants(stream, condition, self._statistics)
+
+    def _is_large(self) -> bool:
+        calls = {part for part in walk(self._condition) if type(part) is Call and self._rel in used_rels(part)}
+        return len(calls) > _MOST_CALLS
 
 
 def _with_constants(stream: Plan, condition: Expr, statistics: Statistics) -> Plan:

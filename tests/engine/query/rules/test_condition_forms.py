@@ -89,3 +89,11 @@ def test_a_looked_up_value_chooses_the_plan(sizes, rest):
     assert sizes.flat(query, ("tag2",)) == [(key,) for key in range(4000, 3980, -2)]
     assert sizes.flat(query, ("tag1",)) == [(2,), (1,)]
     assert sizes.flat(query, ("none",)) == []
+
+
+def test_conditions_do_not_grow_with_the_nesting(sizes):
+    query = "SELECT id, free FROM t"
+    for _ in range(30):
+        query = f"SELECT id, free + 1 AS free FROM ({query}) s WHERE free > 0 ORDER BY id"
+    assert sum(line.count("+") for (line,) in sizes.small.execute(f"EXPLAIN {query}")) < 30 * 11
+    assert sizes.flat(f"SELECT free FROM ({query}) s WHERE id = 5") == [(35,)]
