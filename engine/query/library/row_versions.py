@@ -12,6 +12,8 @@ from exdbsql.schema.types.codec import pack
 
 _HASHED: Final = 1 << 104
 """Marks an identifier that is a hash. It lies above all integer keys."""
+NEWER_VERSION: Final = 1 << 105
+"""A recheck adds this to the identifier of a row that has changed, which then equals no other."""
 _FIRST_NORMAL_XID: Final = 3
 _MOST_RECENT_KEYS: Final = 50_000
 _LONGEST_RECENT_KEY: Final = 200
