@@ -140,7 +140,7 @@ class OrderedInput:
         """Order a stream whose leading relation is not a table."""
         found = None
         match first := leading_relation(stream):
-            case p.Derived() if not (keys and has_effects(first)):
+            case p.Derived():
                 found = self._subquery(first, keys, self._below(stream, first, demand))
             case p.Aggregate(keys=(_, *_), presorted=()) if demand.rows and not has_effects(first):
                 found = self._groups(first, keys, self._below(stream, first.child, Demand(demand.rows, True)))
@@ -151,7 +151,9 @@ class OrderedInput:
     def _subquery(self, derived: p.Derived, keys: Sequence[SortKey], demand: Demand) -> Presorted | None:
         columns = leading_columns(keys, derived.rel, derived.width)
         found = None if keys and not columns else self.rows(derived.plan, columns, demand)
-        return found and Presorted(replace(derived, plan=found.plan), found.width)
+        if found is None or (keys and has_effects(derived)):  # This test reads the whole subquery, so it comes last.
+            return None
+        return Presorted(replace(derived, plan=found.plan), found.width)
 
     def _groups(self, groups: p.Aggregate, keys: Sequence[SortKey], demand: Demand) -> Presorted | None:
         """Order the input by the requested keys, or by any key. The other keys follow, which shortens the runs."""
