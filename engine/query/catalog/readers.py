@@ -108,9 +108,8 @@ class CatalogReader:
         for value in yielding(dict.fromkeys(values)):
             if value is not None:
                 is_common = value == 0 and self._names[column] in _OPTIONAL
-                found += self._grouped(self._source if is_common else narrow(self._source, value), column).get(
-                    value, ()
-                )
+                source = self._source if is_common else narrow(self._source, value)
+                found += self._grouped(source, column).get(value, ())
         return self._current(transaction, found)
 
     def in_array(self, transaction: Any, column: int, values: Array | None) -> _Rows:
@@ -134,9 +133,11 @@ class CatalogReader:
         return self(transaction)
 
     def _rows(self, source: CatalogSource) -> _Rows:
+        """All rows of a source. They form one group, because their last column is the same."""
         return self._grouped(source, -1).get(self._oid, [])
 
     def _grouped(self, source: CatalogSource, column: int) -> dict[Any, _Rows]:
+        """The rows of a source by their value in a column. A callable value is left for `_current`."""
         groups = self._groups.get((source, column))
         if groups is None:
             groups, rows = {}, source.once(self._view.rows)

@@ -1,7 +1,8 @@
 """Reads system relations by their key columns, and orders their joins so that each step has a key.
 
 Building a catalog row costs far more than joining it. A lookup is therefore always preferred; the reader itself changes
-to a hash table after many lookups (:mod:`exdbsql.engine.query.catalog.readers`). Joins that act are left alone.
+to a hash table after many lookups (:mod:`exdbsql.engine.query.catalog.readers`).
+A tree with side effects keeps its order.
 """
 
 from collections.abc import Sequence
@@ -148,6 +149,7 @@ def _full_scans(plan: Plan) -> int:
 
 
 def _needs(one: _Input) -> set[int]:
+    """The relations that must be joined before an input."""
     return used_rels((one.plan, one.on or ()))
 
 
