@@ -33,12 +33,11 @@ from exdbsql.engine.query.ir.expressions import (
     RowSubquery,
     ScalarSubquery,
 )
-from exdbsql.engine.query.ir.plan import (
-    Project,
-)
+from exdbsql.engine.query.ir.plan import Project
 from exdbsql.schema.base.recursion import recursive
 
 ACCUMULATOR: Final = "\0"
+"""Marks where a step of a `Fold` uses the previous result. No SQL text contains it."""
 
 
 def show_all(conditions: Sequence[Expr]) -> str:

@@ -31,7 +31,7 @@ def scan_node(scan: Scan, dictionary: Dictionary, bitmap: Estimates) -> PlanNode
     node = _access_node(scan, dictionary, bitmap)
     _, node.schema, name = split_name(scan.table)
     node.identity = {"Node Type": node.label, **node.identity, "Relation Name": name, "Alias": bare_name(scan.alias)}
-    node.label += f" on {scan.table}" if scan.alias == scan.table else f" on {scan.table} {scan.alias}"
+    node.label += f" on {scan.table}" if bare_name(scan.alias) == name else f" on {scan.table} {scan.alias}"
     node.details["Filter"] = show_all(scan.filters)
     return node
 

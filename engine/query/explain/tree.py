@@ -16,11 +16,11 @@ from exdbsql.engine.query.explain.scans import scan_node
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, output_columns, provided_rels, rewrite, used_rels, walk
-from exdbsql.engine.query.ir.statements import BoundStatement, Change
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, as_tuple
 from exdbsql.engine.query.ir.volatility import evaluated_parts
 from exdbsql.engine.query.rules.access.nearest import nearest_of
 from exdbsql.engine.query.rules.common import Statistics
-from exdbsql.engine.query.rules.costing.costs import Pricing, is_blocking, subqueries
+from exdbsql.engine.query.rules.costing.costs import Pricing, is_blocking, subqueries, subqueries_in
 from exdbsql.engine.query.rules.costing.estimates import estimate
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
@@ -56,6 +56,7 @@ class _Describer:
         source, operation, table = self.part(part.source), type(part).__name__, part.row.table.name
         identity = {"Node Type": "ModifyTable", "Operation": operation, "Relation Name": table, "Alias": table}
         node = PlanNode(f"{operation} on {table}", {}, identity, [replace(source, relationship="Outer")])
+        node.children += [self._subplan(one.plan) for one in dict.fromkeys(subqueries_in(as_tuple(part)))]
         returned = part.returning.exprs if part.returning else ()
         node.estimates = source.estimates._replace(rows=source.estimates.rows * bool(returned), width=_width(returned))
         node.output = list(map(show, returned))

@@ -73,3 +73,26 @@ def test_xml_escapes_names_and_shows_settings(con):
 
 def test_a_generic_plan_takes_no_values(con):
     assert explained(con, "SELECT * FROM t WHERE g = $1", ", GENERIC_PLAN")["Plan"]["Plan Rows"] == 40
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        "UPDATE t SET g = {}",
+        "DELETE FROM t RETURNING {}",
+        "INSERT INTO t VALUES (1, 1) ON CONFLICT (id) DO UPDATE SET g = {}",
+        "MERGE INTO t USING t s ON s.id = t.id WHEN MATCHED THEN UPDATE SET g = {}",
+    ],
+)
+def test_a_change_shows_its_own_subqueries(con, change):
+    source, subquery = explained(con, change.format("(SELECT g FROM t u WHERE u.id = t.g)"))["Plan"]["Plans"]
+    assert (source["Parent Relationship"], subquery["Parent Relationship"]) == ("Outer", "SubPlan")
+    assert subquery["Alias"] == "u"
+
+
+def test_a_table_of_another_schema_is_not_its_own_alias(con):
+    con.execute("CREATE SCHEMA other")
+    con.execute("CREATE TABLE other.u (n integer)")
+    lines = con.execute("EXPLAIN (COSTS off) TABLE other.u").fetchall()
+    con.rollback()
+    assert lines == [("Seq Scan on u",)]

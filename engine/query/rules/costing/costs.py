@@ -5,7 +5,7 @@ A scan or join whose method is not chosen yet costs as much as its cheapest meth
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
@@ -52,7 +52,12 @@ def cost(plan: Plan, statistics: Statistics) -> Cost:
 
 def subqueries(node: Plan) -> Iterator[Any]:
     """The outermost subquery expressions of a node itself. Each has a `plan`."""
-    todo = [getattr(node, name) for name in reversed(plan_fields(node)) if name != "ensured"]
+    return subqueries_in([getattr(node, name) for name in plan_fields(node) if name != "ensured"])
+
+
+def subqueries_in(parts: Sequence[Any]) -> Iterator[Any]:
+    """The outermost subquery expressions in the fields of a node or change. Input plans are skipped."""
+    todo = list(reversed(parts))
     while todo:
         item = todo.pop()
         if isinstance(item, Plan) or not holds_plan(item):
