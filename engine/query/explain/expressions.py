@@ -54,7 +54,7 @@ def _constant(expr: Const) -> str:
     """A constant as SQL."""
     if expr.value is None:
         return "NULL"
-    text = expr.type.format(expr.value) if expr.type is not None else str(expr.value)
+    text = str(expr.value) if expr.type is None or isinstance(expr.value, str) else expr.type.format(expr.value)
     if isinstance(expr.value, (bool, int, float, Decimal)):
         return {"t": "true", "f": "false"}[text] if isinstance(expr.value, bool) else text
     return "'" + text.replace("'", "''") + "'"

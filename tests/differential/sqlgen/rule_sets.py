@@ -58,6 +58,8 @@ def _postgresql():
     options = {"autocommit": True, "prepare_threshold": None, "options": f"-c search_path={schema} -c jit=off"}
     with psycopg.connect(os.environ["EXDBSQL_POSTGRESQL"], **options) as con:
         con.execute(f"CREATE SCHEMA {schema}")
+        # PostgreSQL's indexes can miss a timestamp in a skipped hour when they compare it with a timestamptz.
+        con.execute("SET enable_indexscan = off; SET enable_bitmapscan = off")
         try:
             yield lambda template, values: _answer(con, with_literals(template, values))
         finally:
