@@ -20,7 +20,7 @@ TABLE = "CREATE TABLE big (id integer PRIMARY KEY, n integer)"
 FILL = "INSERT INTO big SELECT g, g FROM generate_series(1, {}) g"
 CHURN = {
     "index": ["CREATE INDEX by_n ON big (n)", "DROP INDEX by_n"],
-    "rewrite": ["ALTER TABLE big ALTER n TYPE integer USING n + 1"] * 2,
+    "rewrite": ["ALTER TABLE big ALTER n TYPE text", "ALTER TABLE big ALTER n TYPE integer USING n::integer"],
     "transaction": ["BEGIN", "CREATE INDEX by_n ON big (n)", "COMMIT", "DROP INDEX by_n"],
 }
 
