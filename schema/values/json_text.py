@@ -71,7 +71,7 @@ def write_members(keys: Collection[str], nodes: Collection[Any]) -> str:
     """Like `write`, for the keys and members of an object. Setting up the encoder takes longer than a few scalars."""
     if len(nodes) <= _FEW_MEMBERS and _SCALARS.issuperset(map(type, nodes)):
         try:
-            parts = [f"{_quoted(key)}: {SCALAR_WRITERS[type(node)](node)}" for key, node in zip(keys, nodes)]  # noqa: B905
+            parts = [f"{_quoted(key)}: {SCALAR_WRITERS[type(node)](node)}" for key, node in zip(keys, nodes)]  # noqa: B905  the argument is slow
         except ValueError:  # an int of very many digits
             pass
         else:

@@ -11,8 +11,8 @@ from __future__ import annotations
 from math import isfinite
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, append_to_lists, indented, nested_loops
-from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.ir.expressions import Expr

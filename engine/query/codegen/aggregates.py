@@ -14,9 +14,9 @@ from exdbsql.engine.query.codegen.accumulators import Accumulators, can_accumula
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan, enter
 from exdbsql.engine.query.codegen.deferral import only_if
 from exdbsql.engine.query.codegen.fixed_point import FixedPoint
+from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, append_to_lists, indented, nested_loops
 from exdbsql.engine.query.codegen.routine_calls import aggregate_function
-from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.ir.expressions import Column, Expr

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from exdbsql.engine.mvcc.fixed_point import MOST_DIGITS, bound_of, decimal_of, places_in
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan
 from exdbsql.engine.query.codegen.constants import is_constant
+from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame, append_to_lists, indented, nested_loops
-from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
 from exdbsql.engine.query.ir.expressions import COMMUTATORS, Call, Column, Compare, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, used_rels, walk

@@ -7,8 +7,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.mvcc.term_search import Matches
 from exdbsql.engine.query.codegen.index_ranges import index_range
-from exdbsql.engine.query.codegen.index_reads import Demand, IndexReads
-from exdbsql.engine.query.codegen.index_reads import key_of as key_of  # noqa: PLC0414  # re-exported
+from exdbsql.engine.query.codegen.index_reads import Demand, IndexReads, key_of
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import (

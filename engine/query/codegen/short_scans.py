@@ -8,8 +8,9 @@ from typing import Any
 
 from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
 from exdbsql.engine.query.codegen.index_ranges import index_range
+from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame
-from exdbsql.engine.query.codegen.scans import ScanCompiler, key_of
+from exdbsql.engine.query.codegen.scans import ScanCompiler
 from exdbsql.engine.query.ir.plan import Plan, PointAccess, RangeAccess, Scan, SearchAccess, SeekAccess, used_rels
 from exdbsql.engine.query.runtime.scans import row_getter
 from exdbsql.engine.query.runtime.searches import Searcher

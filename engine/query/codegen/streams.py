@@ -14,9 +14,10 @@ from typing import TYPE_CHECKING, Final
 from exdbsql.engine.query.codegen.deferral import computed_once, must_wait, on_first_use, only_if
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.harmless import HARMLESS
+from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame, Module, append_to_lists
 from exdbsql.engine.query.codegen.nearest import threshold_clauses
-from exdbsql.engine.query.codegen.scans import ScanCompiler, key_of
+from exdbsql.engine.query.codegen.scans import ScanCompiler
 from exdbsql.engine.query.codegen.sets import SetCompiler
 from exdbsql.engine.query.codegen.windows import WindowCompiler
 from exdbsql.engine.query.codegen.yield_points import with_yield_points

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.column_scan import column_scan, enter
 from exdbsql.engine.query.codegen.deferral import computed_once, must_wait
+from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.memo import remembered
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, indented
-from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InSubquery, Quantified, RowSubquery, ScalarSubquery
 from exdbsql.engine.query.ir.plan import (
     RELATIONS,

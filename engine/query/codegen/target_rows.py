@@ -5,9 +5,9 @@ An *item* is one row of each relation of the source. For MERGE, it begins with t
 
 from exdbsql.engine.query.codegen.change_steps import calls_volatile, has_one_row
 from exdbsql.engine.query.codegen.harmless import is_column, is_harmless
+from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame, indented, nested_loops
 from exdbsql.engine.query.codegen.recheck import recheck
-from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.ir.plan import Scan, walk
 from exdbsql.engine.query.ir.statements import Delete, Merge, Update, as_tuple
