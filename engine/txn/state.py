@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from exdbsql.engine.builds.builder import Builds
+from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
 from exdbsql.engine.mvcc.disposal import Footprint
@@ -69,6 +70,7 @@ class EngineState:
         memory_ceiling: `memory_limit` less the scan caches, or 0 if they may have grown since they were measured.
         allowed_growth: while the process is short of memory, the bytes that one transaction may add; otherwise None.
         memory_used: estimated row bytes, counted only if there is a limit.
+        disk: the files of the tables that are on disk.
         state_replaced_at: the version of the last snapshot installation, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
         sends_keys: whether the cluster's feature level lets entries carry index keys and the origins of moved rows.
@@ -113,6 +115,7 @@ class EngineState:
         self.memory_limit = memory_limit
         self.memory_used = self.memory_ceiling = 0
         self.allowed_growth: int | None = None
+        self.disk = Disk()
         self.row_ids = RowIds()
         self.certification = CertificationHistory()
         self.in_cluster = self.sends_keys = False

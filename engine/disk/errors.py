@@ -1,0 +1,21 @@
+"""Turns the failures of RocksDB into SQL errors."""
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import OperationalError
+
+
+class DiskError(OperationalError):
+    """A fault of this node's table files. It says nothing about a transaction, so it is never a verdict."""
+
+
+def disk_error(problem: Exception) -> Exception:
+    """Return the error to raise. The binding raises a plain `Exception` with RocksDB's status, which names the file."""
+    if type(problem) is not Exception and not isinstance(problem, OSError):
+        return problem
+    text = str(problem)
+    if "No space left" in text or "quota exceeded" in text:
+        return DiskError(f"could not write table files: {text}", sqlstate=sqlstate.DISK_FULL, hint="Free disk space.")
+    if text.startswith("Corruption") or "No such file" in text:
+        hint = "Restore a backup, or start the node with an empty data directory to copy the rows from other nodes."
+        return DiskError(f"a table file is damaged: {text}", sqlstate=sqlstate.DATA_CORRUPTED, hint=hint)
+    return DiskError(f"could not access table files: {text}", sqlstate=sqlstate.IO_ERROR)

@@ -1,0 +1,106 @@
+"""Key spaces: ordered maps of bytes that share one RocksDB database, each under a prefix of its own."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.disk.rocks import BATCH_BYTES, Cursor
+
+if TYPE_CHECKING:
+    from exdbsql.engine.disk.disk import Disk
+
+PREFIX_BYTES: Final = 5
+BATCH_KEYS: Final = 512
+_WRITTEN_AT_ONCE: Final = 2048
+"""A write holds the GIL."""
+_FEW_KEYS: Final = 32
+"""A read of more keys releases the GIL."""
+
+Batch = tuple[list[bytes], list[bytes]]
+
+
+def prefix_of(number: int) -> bytes:
+    """Return the bytes with which the keys of a space begin."""
+    return number.to_bytes(PREFIX_BYTES)
+
+
+class Claim:
+    """Keeps a key space from being deleted. All its handles share one."""
+
+    __slots__ = ("__weakref__",)
+
+
+class KeySpace:
+    """A handle of a key space. One thread at a time may write, and any thread may read.
+
+    A *frozen* handle reads the state of one moment, and keeps the files and write buffers of that moment. `fork` may
+    freeze a handle during a read, so each read tests for that afterwards.
+
+    Attributes:
+        number: identifies the space in a saved copy of the disk.
+    """
+
+    __slots__ = ("_claim", "_end", "_frozen", "_prefix", "disk", "number")
+
+    def __init__(self, disk: "Disk", number: int, claim: Claim) -> None:
+        self.disk, self.number, self._claim = disk, number, claim
+        self._prefix, self._end = prefix_of(number), prefix_of(number + 1)
+        self._frozen: Cursor | None = None
+
+    def get(self, key: bytes) -> bytes | None:
+        """Return the value of a key, or None."""
+        value: bytes | None = None if self._frozen else self.disk.rocks.get(self._prefix + key)
+        if self._frozen is None:
+            return value
+        values = self.read(key, key + b"\0", False, 1)[1]
+        return values[0] if values else None
+
+    def get_many(self, keys: Sequence[bytes]) -> list[Any]:
+        """Return the result of `get` for each key."""
+        if len(keys) > _FEW_KEYS and not self._frozen:
+            values: list[Any] = self.disk.rocks.get(list(map(self._prefix.__add__, keys)))
+            if self._frozen is None:
+                return values
+        return list(map(self.get, keys))
+
+    def read(
+        self, start: bytes = b"", stop: bytes | None = None, reverse: bool = False, count: int = BATCH_KEYS
+    ) -> Batch:
+        """Return the first keys from `start` to before `stop`, or the last ones in descending order, and their values.
+
+        Long values end a batch before it has `count` keys; see `is_last`.
+        """
+        start, stop = self._prefix + start, self._end if stop is None else self._prefix + stop
+        if start >= stop:
+            return [], []
+        cursor = self._frozen or self.disk.rocks.cursor(start, stop)
+        return (self._frozen or cursor).read(start, stop, reverse, count, PREFIX_BYTES)
+
+    def batches(self, start: bytes = b"", stop: bytes | None = None, count: int = BATCH_KEYS) -> Iterator[Batch]:
+        """Yield a range in ascending batches. Unless the handle is frozen, each sees the writes before it."""
+        while (batch := self.read(start, stop, False, count))[0]:
+            start = batch[0][-1] + b"\0"
+            yield batch
+
+    def write(self, pairs: Iterable[tuple[bytes, bytes | None]]) -> None:
+        """Store values in the given order. None deletes a key. Readers may see a part of the writes."""
+        assert self._frozen is None, "a frozen key space takes no writes"
+        rest = iter(pairs)
+        while some := list(islice(rest, _WRITTEN_AT_ONCE)):
+            self.disk.rocks.write(self._prefix, some)
+
+    def pinned(self) -> "KeySpace":
+        """Return a frozen handle of the present state."""
+        copy = KeySpace(self.disk, self.number, self._claim)
+        copy._frozen = self.disk.lasting_cursor(self._prefix, self._end)
+        return self if self._frozen else copy
+
+    def fork(self) -> "KeySpace":
+        """Freeze this handle, and return one that takes the later writes."""
+        self._frozen = self.pinned()._frozen
+        return KeySpace(self.disk, self.number, self._claim)
+
+
+def is_last(batch: Batch, count: int) -> bool:
+    """Whether a result of `KeySpace.read` has certainly reached the end of its range."""
+    return len(batch[0]) < count and sum(map(len, batch[1])) < BATCH_BYTES

@@ -1,0 +1,178 @@
+"""The calls into RocksDB. They avoid three traps of its binding, rocksdict:
+
+- Its Python iterators end silently at a damaged block. Only the raw iterator has a status.
+- The iterators of its snapshots see later writes. A raw iterator never does, so it serves as the snapshot.
+- A write holds the GIL, also while RocksDB delays it. Writes therefore refuse the delay and sleep in Python.
+"""
+
+from pathlib import Path
+from time import sleep
+from typing import Any, Final
+
+import rocksdict
+
+from exdbsql.engine.disk.errors import disk_error
+from exdbsql.schema.base.locks import new_lock
+
+BATCH_BYTES: Final = 1 << 20
+"""A read ends once its values have this size."""
+
+_BLOCK_BYTES: Final = 4096
+_FILE_BYTES: Final = 32 << 20
+_OPEN_FILES: Final = 400
+_BLOOM_BITS: Final = 10
+_DELAY_S: Final = 0.002
+
+
+def _options(memory_bytes: int) -> rocksdict.Options:
+    """Half of the memory caches blocks, with their indexes and filters. The other half buffers writes."""
+    table = rocksdict.BlockBasedOptions()
+    table.set_block_cache(rocksdict.Cache(memory_bytes // 2))
+    table.set_block_size(_BLOCK_BYTES)
+    table.set_bloom_filter(_BLOOM_BITS, False)
+    table.set_index_type(rocksdict.BlockBasedIndexType.two_level_index_search())
+    table.set_partition_filters(True)
+    table.set_cache_index_and_filter_blocks(True)
+    table.set_pin_top_level_index_and_filter(True)
+    options = rocksdict.Options(raw_mode=True)
+    options.set_block_based_table_factory(table)
+    options.set_compression_type(rocksdict.DBCompressionType.lz4())
+    options.set_write_buffer_size(min(memory_bytes // 4, _FILE_BYTES))
+    options.set_max_write_buffer_number(2)
+    options.set_target_file_size_base(_FILE_BYTES)
+    options.set_max_open_files(_OPEN_FILES)
+    options.set_skip_stats_update_on_db_open(True)
+    options.set_avoid_unnecessary_blocking_io(True)
+    options.set_manifest_preallocation_size(0)
+    options.set_max_manifest_file_size(4 << 20)
+    options.set_max_log_file_size(1 << 20)
+    options.set_keep_log_file_num(2)
+    options.set_stats_dump_period_sec(0)
+    return options
+
+
+class Cursor:
+    """Reads a range of keys as it was when the cursor was made. Thread-safe."""
+
+    __slots__ = ("__weakref__", "_bounds", "_iterator", "_lock")
+
+    def __init__(self, database: Any, start: bytes, stop: bytes) -> None:
+        options = rocksdict.ReadOptions()
+        options.set_iterate_lower_bound(start)
+        options.set_iterate_upper_bound(stop)
+        self._bounds = start, stop  # RocksDB points into these objects.
+        self._iterator = database.iter(options)
+        self._lock = new_lock()
+
+    def read(self, start: bytes, stop: bytes, reverse: bool, count: int, skip: int) -> tuple[list[bytes], list[bytes]]:
+        """Return keys without their first `skip` bytes, and values. See `KeySpace.read`."""
+        keys: list[bytes] = []
+        values: list[bytes] = []
+        try:
+            with self._lock:
+                if (iterator := self._iterator) is None:
+                    raise OSError("the database is closed")
+                key_of, value_of, room = iterator.key, iterator.value, BATCH_BYTES
+                if reverse:
+                    iterator.seek_for_prev(stop)
+                    if key_of() == stop:
+                        iterator.prev()
+                else:
+                    iterator.seek(start)
+                advance = iterator.prev if reverse else iterator.next
+                while (key := key_of()) is not None and start <= key < stop:
+                    keys.append(key[skip:])
+                    values.append(value := value_of())
+                    room -= len(value)
+                    count -= 1
+                    if count <= 0 or room <= 0:
+                        break
+                    advance()
+                iterator.status()
+        except Exception as problem:  # noqa: BLE001  # the binding has no classes of errors
+            raise disk_error(problem) from None
+        return keys, values
+
+    def close(self) -> None:
+        """Release the files."""
+        self._iterator = None
+
+
+class Rocks:
+    """An open RocksDB database without a log of its own. Thread-safe."""
+
+    def __init__(self, folder: Path, memory_bytes: int) -> None:
+        self._database: Any = _call(rocksdict.Rdict, str(folder), _options(memory_bytes))
+        self._writing: Any = rocksdict.WriteOptions()
+        self._writing.disable_wal = self._writing.no_slowdown = True
+
+    def get(self, key: bytes | list[bytes]) -> Any:
+        """Return the value of a key or None, or a list of these. Only the read of a list releases the GIL."""
+        try:
+            return self._database.get(key)
+        except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
+            raise disk_error(problem) from None
+
+    def cursor(self, start: bytes, stop: bytes) -> Cursor:
+        """Return a cursor for a range."""
+        return Cursor(self._database, start, stop)
+
+    def write(self, prefix: bytes, pairs: list[tuple[bytes, bytes | None]]) -> None:
+        """Store or delete keys under a prefix."""
+        while True:
+            batch = rocksdict.WriteBatch(True)
+            put = batch.put
+            for key, value in pairs:
+                if value is None:
+                    batch.delete(prefix + key)
+                else:
+                    put(prefix + key, value)
+            if self._accepts(batch):
+                return
+
+    def delete_range(self, start: bytes, stop: bytes) -> None:
+        """Delete a range. `compact` frees its space."""
+        while True:
+            batch = rocksdict.WriteBatch(True)
+            batch.delete_range(start, stop)
+            if self._accepts(batch):
+                return
+
+    def _accepts(self, batch: rocksdict.WriteBatch) -> bool:
+        """Write and consume a batch, or pause if RocksDB must first catch up."""
+        try:
+            self._database.write(batch, self._writing)
+        except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
+            if "Write stall" not in str(problem):
+                raise disk_error(problem) from None
+            sleep(_DELAY_S)
+            return False
+        return True
+
+    def compact(self, start: bytes, stop: bytes) -> None:
+        """Rewrite the files of a range without their deleted keys."""
+        _call(self._database.compact_range, start, stop)
+
+    def flush(self) -> None:
+        """Write the buffers to files."""
+        _call(self._database.flush)
+
+    def save(self, folder: Path) -> None:
+        """Create a folder with a synced copy of the database, by hard links where possible."""
+        self.flush()  # Unlike the next call, this one releases the GIL.
+        _call(rocksdict.Checkpoint(self._database).create_checkpoint, str(folder))
+
+    def figure(self, name: str) -> int:
+        """Return one of RocksDB's integer properties."""
+        return _call(self._database.property_int_value, f"rocksdb.{name}") or 0
+
+    def stop(self) -> None:
+        """End the background work. The files close with the last reference to this object and its cursors."""
+        self._database.cancel_all_background(True)
+
+
+def _call(function: Any, *arguments: object) -> Any:
+    try:
+        return function(*arguments)
+    except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
+        raise disk_error(problem) from None
