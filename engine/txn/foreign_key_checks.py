@@ -16,7 +16,9 @@ DISTRIBUTED rows that it references (`rely`).
 """
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+from typing import Final
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -28,6 +30,8 @@ from exdbsql.schema.model.table import ReferentialAction
 Changes = Sequence[tuple[TableStore, Mapping[Key, Row | None]]]
 Written = Mapping[int, Mapping[Key, Row | None]]
 """The writes of a commit by table id."""
+
+_BATCH_VALUES: Final = 16_384
 
 
 def reference_violation(
@@ -190,7 +194,7 @@ def with_rewritten_orphans(
 
 def orphaned_values(reference: Reference, keys: Iterable[Key]) -> set[Value]:
     """The values that these newest rows reference and no row has."""
-    values = set(map(reference.child_value, filter(None, map(reference.child.newest, keys))))
+    values = _mostly_distinct(map(reference.child_value, filter(None, map(reference.child.newest, keys))))
     return {value for value in values if not (reference.is_null(value) or reference.parent_keys(value))}
 
 
@@ -204,8 +208,8 @@ def violation_except(reference: Reference, written: Written, tolerated: Collecti
     """Like `validate_rows`, but ignores some values."""
     children, parents = written.get(reference.child.definition.id, {}), written.get(reference.parent.definition.id, {})
     added = {reference.parent_value(row) for row in parents.values() if row is not None}
-    kept = reference.child.rows_at(writes=dict.fromkeys(children)).values()
-    for value in dict.fromkeys(map(reference.child_value, kept)):
+    kept = (row for key, row in reference.child.rows_at().items() if key not in children)
+    for value in _mostly_distinct(map(reference.child_value, kept)):
         if value in tolerated:
             continue
         if reference.is_null(value):
@@ -216,3 +220,9 @@ def violation_except(reference: Reference, written: Written, tolerated: Collecti
         elif not (reference.parent_keys(value) or value in added):
             return reference.missing_parent(value)
     return None
+
+
+def _mostly_distinct(values: Iterator[Value]) -> Iterator[Value]:
+    """Omit the repetitions within each batch."""
+    while batch := dict.fromkeys(islice(values, _BATCH_VALUES)):
+        yield from batch
