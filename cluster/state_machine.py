@@ -54,6 +54,10 @@ class StateMachine(Protocol):
         """The state at the last applied index as chunks of bounded size; later applies do not disturb the iteration."""
         ...
 
+    def local_snapshot(self) -> Iterator[bytes]:
+        """Like `snapshot`, for this node's checkpoint. It may refer to local files, so it is never sent to a peer."""
+        ...
+
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the replicated state, and the certification memory (R3), by a snapshot's.
 

@@ -25,7 +25,7 @@ There is no flow control across leaders.
 """
 
 import random
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final, Protocol
 
 import msgpack
@@ -95,7 +95,7 @@ class SnapshotPort(Protocol):
         """The state at the applied index, in bounded pieces; later applies do not disturb it."""
         ...
 
-    def install(self, pieces: Sequence[bytes], log_index: int) -> None:
+    def install(self, pieces: Iterable[bytes], log_index: int) -> None:
         """Replace the state; atomic. May raise any Error."""
         ...
 

@@ -4,7 +4,7 @@ The host processes the fields in order: write the marker, save, remove the marke
 no reply is sent before the state it depends on is durable, and that a crash cannot undo a reported outcome.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -48,7 +48,7 @@ class SnapshotData(NamedTuple):
     log_index: int
     term: int
     configuration: Configuration
-    chunks: Sequence[bytes]
+    chunks: Iterable[bytes]
     """Read once, in order: a disk need not have all of them in memory."""
 
 

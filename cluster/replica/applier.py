@@ -4,7 +4,7 @@ That state is the state machine and the cluster's own records: settled proposals
 outcomes. Only the first entry with a given origin, incarnation and number takes effect.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import chain
 from typing import Final
@@ -172,13 +172,13 @@ class Applier:
 
     # ---- snapshots ----
 
-    def pieces(self) -> Iterator[bytes]:
+    def pieces(self, *, is_local: bool = False) -> Iterator[bytes]:
         """The state at the applied index: the cluster's records, then the state machine's pieces."""
         outcomes = [self.check.hash.value] if self.agreements.feature_level >= OUTCOME_HASHES else []
         head = msgpack.packb([self.duplicates.to_wire(), self.agreements.to_wire(), self.applied_term, *outcomes])
-        return chain([head], self._machine.snapshot())
+        return chain([head], self._machine.local_snapshot() if is_local else self._machine.snapshot())
 
-    def install(self, pieces: Sequence[bytes], log_index: int) -> None:
+    def install(self, pieces: Iterable[bytes], log_index: int) -> None:
         """Replace the state atomically."""
         rest = iter(pieces)
         try:

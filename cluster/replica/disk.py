@@ -106,9 +106,17 @@ class DiskWriter:
 
     def save(self, save: Save) -> None:
         """Write this turn's save. It must precede the turn's other output."""
-        self._disk.save(save)
+        self._disk.save(save if save.snapshot is None else self._with_own_state(save))
         self._replica.saved(save)
         self._begin_checkpoint()
+
+    def _with_own_state(self, save: Save) -> Save:
+        """Replace a received snapshot by a checkpoint, which need not repeat the rows that are on disk already."""
+        own = self._replica.checkpoint()
+        if own is None:
+            return save
+        state = SnapshotData(own.log_index, own.term, own.configuration, own.pieces)
+        return own.save._replace(snapshot=state, outcomes=save.outcomes)
 
     @property
     def has_work(self) -> bool:

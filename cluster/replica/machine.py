@@ -77,6 +77,12 @@ class CountedMachine:
             self._begin()
         return self._machine.snapshot()
 
+    def local_snapshot(self) -> Iterator[bytes]:
+        """The same state for this node's checkpoint."""
+        if self._first_state is not None:
+            self._begin()
+        return self._machine.local_snapshot()
+
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the state by a snapshot's."""
         if self._first_state is not None:

@@ -179,7 +179,7 @@ class Replica:
         core = self.core
         if core.phase != NORMAL or self.applier.detached:
             return None
-        return Checkpoint(*core.snapshot_place(), self.applier.pieces(), core.persistence.since_applied())
+        return Checkpoint(*core.snapshot_place(), self.applier.pieces(is_local=True), core.persistence.since_applied())
 
     # ---- what the application asks for; each gives a number whose outcome Ready.outcomes brings ----
 

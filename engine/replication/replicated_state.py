@@ -16,7 +16,7 @@ Export uses a read-only transaction, so later entries can be applied meanwhile. 
 atomic commit. Missing LOCAL and DISTRIBUTED tables are created, and existing ones keep their rows.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
@@ -49,13 +49,18 @@ KEYS_PER_ROW: Final = 10
 
 
 def export_replicated(
-    database: "EngineState", max_rows: int = 0, max_bytes: int = 0, by_column: bool = False
+    database: "EngineState",
+    max_rows: int = 0,
+    max_bytes: int = 0,
+    by_column: bool = False,
+    without: Collection[int] = (),
 ) -> Iterator[bytes]:
     """The replicated state at the position applied when this is called, as chunks.
 
     Args:
         max_rows, max_bytes: bounds of one chunk; 0 for none. A single row larger than `max_bytes` travels alone.
         by_column: whether large tables are stored by column, which requires feature level 2.
+        without: the ids of tables whose rows are left out, because a checkpoint refers to their files.
     """
     with database.commit_lock:
         transaction = database.begin(read_only=True)
@@ -67,7 +72,9 @@ def export_replicated(
             "sequence versions": database.sequences.versions(),
         }
     max_rows = max_rows or ROWS_PER_CHUNK
-    chunks = _chunks(transaction, dictionary, tables, memory, claims, sequences, max_rows, max_bytes, by_column)
+    chunks = _chunks(
+        transaction, dictionary, tables, memory, claims, sequences, max_rows, max_bytes, by_column, without
+    )
     next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
     return chunks
 
@@ -82,6 +89,7 @@ def _chunks(
     max_rows: int,
     max_bytes: int,
     by_column: bool,
+    without: Collection[int],
 ) -> Iterator[bytes]:
     try:
         yield b""
@@ -89,7 +97,7 @@ def _chunks(
         sent = 0
         live = [store for store in tables.values() if store.kind is TableKind.REPLICATED]
         for store in live:
-            rows = store.rows_at(transaction.snapshot)
+            rows = {} if store.definition.id in without else store.rows_at(transaction.snapshot)
             if store is live[-1]:
                 transaction.end()  # each commit keeps versions for it
             sent += len(rows)

@@ -575,6 +575,10 @@ class NodeStorage:
 
     # ---- checkpoints ----
 
+    def choose_saved_tables(self) -> frozenset[int] | None:
+        """Return the ids of the replicated tables that the next checkpoint refers to, or None if it has no references."""
+        return None
+
     def _write_whole(self, checkpoint: Checkpoint) -> None:
         """Nobody commits meanwhile: if the node dies before it is whole, the disk has the state before, and no change of now fits that."""
         with ExitStack() as held:

@@ -18,7 +18,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 """
 
 import itertools
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
@@ -30,7 +30,7 @@ from exdbsql.engine.compat import index_rules, text_ddl
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.empty_stack import with_room
-from exdbsql.engine.replication.replicated_state import position_of
+from exdbsql.engine.replication.replicated_state import export_replicated, position_of
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.ddl_parts import with_parts, without_parts
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
@@ -215,8 +215,17 @@ class ReplicatedStateMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """The replicated state in chunks of bounded size."""
+        return self._chunks()
+
+    def local_snapshot(self) -> Iterator[bytes]:
+        """The state for this node's checkpoint, which refers to the tables on disk instead of repeating their rows."""
+        saved = None if self._storage is None else self._storage.choose_saved_tables()
+        return self._chunks(saved or (), is_local=saved is not None)
+
+    def _chunks(self, without: Collection[int] = (), *, is_local: bool = False) -> Iterator[bytes]:
         beside = itertools.chain(self._parts.chunks(), self.named.chunks(), (self._local_write_tokens.chunk(),))
-        return itertools.chain(beside, self._engine.export_replicated(self._max_rows, self._max_bytes, self._by_column))
+        tables = export_replicated(self._engine, self._max_rows, self._max_bytes, self._by_column, without)
+        return itertools.chain(beside, tables)
 
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the replicated state by a snapshot's; on an error nothing changed."""

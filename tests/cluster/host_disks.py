@@ -45,6 +45,8 @@ class FileDisk:
         self.work()
 
     def _write(self, save: Save) -> None:
+        if save.snapshot is not None:
+            save = save._replace(snapshot=save.snapshot._replace(chunks=tuple(save.snapshot.chunks)))
         pickle.dump(save, self._log)
         self._log.flush()
 

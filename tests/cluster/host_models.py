@@ -36,6 +36,9 @@ class KeyValueMachine:
             or [msgpack.packb([])]
         )
 
+    def local_snapshot(self) -> Iterator[bytes]:
+        return self.snapshot()
+
     def restore(self, chunks: Iterator[bytes]) -> None:
         rows = [row for chunk in chunks for row in msgpack.unpackb(chunk)]
         self.values = {key: value for key, value, _ in rows}

@@ -24,6 +24,9 @@ class Ledger:
     def snapshot(self) -> Iterator[bytes]:
         return iter([*self.lines])
 
+    def local_snapshot(self) -> Iterator[bytes]:
+        return self.snapshot()
+
     def restore(self, chunks: Iterator[bytes]) -> None:
         self.lines = list(chunks)
 

@@ -53,6 +53,8 @@ class Disk:
         if self._promises_nothing(save):
             self._unsynced = save
             return
+        if save.snapshot is not None:
+            save = save._replace(snapshot=save.snapshot._replace(chunks=tuple(save.snapshot.chunks)))
         self._records.append(save)
         self.last_index = save.first_index + len(save.entries) - 1
         self.work()

@@ -87,6 +87,7 @@ class DurableMachine(ExchangeMachine):
             apply=super().apply,
             use_level=super().use_level,
             snapshot=super().snapshot,
+            local_snapshot=super().local_snapshot,
             restore=super().restore,
             dictionary_text=super().dictionary_text,
             dictionary_difference=super().dictionary_difference,
@@ -197,6 +198,9 @@ class DurableMachine(ExchangeMachine):
 
     def snapshot(self) -> Iterator[bytes]:
         return self._counted.snapshot()
+
+    def local_snapshot(self) -> Iterator[bytes]:
+        return self._counted.local_snapshot()
 
     def restore(self, chunks: Iterator[bytes]) -> None:
         self.is_settled = False

@@ -212,16 +212,21 @@ class EngineMachine:
         return crc32(f"{self._digested[1]} {text}".encode())
 
     def snapshot(self) -> Iterator[bytes]:
+        return self._pieces(self.replication.log.snapshot())
+
+    def _pieces(self, rows: Iterator[bytes]) -> Iterator[bytes]:
         """The engine's own chunks, behind what this class keeps beside it."""
         applied = [(o.node_id, o.incarnation, o.number) for o in self.applied]
         head = marshal.dumps((self.position, self.effective, applied))
-        rows = self.replication.log.snapshot()
 
         def chunks() -> Iterator[bytes]:
             yield head
             yield from rows
 
         return chunks()
+
+    def local_snapshot(self) -> Iterator[bytes]:
+        return self._pieces(self.replication.log.local_snapshot())
 
     def restore(self, chunks: Iterator[bytes]) -> None:
         """From another node's."""

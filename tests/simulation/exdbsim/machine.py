@@ -39,6 +39,8 @@ class Machine(Protocol):
 
     def snapshot(self) -> Iterator[bytes]: ...
 
+    def local_snapshot(self) -> Iterator[bytes]: ...
+
     def restore(self, chunks: Iterator[bytes]) -> None: ...
 
     def use_level(self, level: int) -> None: ...
@@ -83,6 +85,9 @@ class Model:
         applied = [(o.node_id, o.incarnation, o.number) for o in self.applied]
         data = marshal.dumps((self.rows, applied, self._digest, self.position))
         return iter([data[i : i + PIECE] for i in range(0, len(data), PIECE)])
+
+    def local_snapshot(self) -> Iterator[bytes]:
+        return self.snapshot()
 
     def restore(self, chunks: Iterator[bytes]) -> None:
         rows, applied, digest, position = marshal.loads(b"".join(chunks))
