@@ -91,12 +91,13 @@ class Array(Sequence[Any]):
         return NotImplemented
 
     def __lt__(self, other: object) -> bool:
-        return self._order() < other._order() if isinstance(other, Array) else NotImplemented
+        return self.sort_key() < other.sort_key() if isinstance(other, Array) else NotImplemented
 
     def __hash__(self) -> int:
         return hash(self._elements)
 
-    def _order(self) -> tuple[Any, ...]:
+    def sort_key(self) -> tuple[Any, ...]:
+        """Plain values that compare as this value does."""
         dimensions = self.dimensions
         return tuple(map(element_order, yielding(self.flat()))), len(dimensions), dimensions
 

@@ -32,6 +32,10 @@ class EnumValue:
     def __delattr__(self, name: str) -> None:
         raise AttributeError(f"cannot delete attribute {name}: EnumValue is immutable")
 
+    def sort_key(self) -> int:
+        """A number that compares as this value does."""
+        return self.position
+
     def __eq__(self, other: object) -> bool:
         if isinstance(other, EnumValue):
             return self.label == other.label

@@ -77,9 +77,10 @@ class Inet:
         return (1, (self.width, self.network), 0), (1, (self.width, self.address | self.hostmask), 1)
 
     def __lt__(self, other: "Inet") -> bool:
-        return self._key() < other._key() if isinstance(other, Inet) else NotImplemented
+        return self.sort_key() < other.sort_key() if isinstance(other, Inet) else NotImplemented
 
-    def _key(self) -> tuple[int, int, int, int]:
+    def sort_key(self) -> tuple[int, int, int, int]:
+        """Plain values that compare as this value does."""
         return self.width, self.network, self.prefix, self.address
 
     def __str__(self) -> str:

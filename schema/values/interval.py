@@ -76,6 +76,10 @@ class Interval:
         """The length in microseconds, with 30-day months and 24-hour days. Comparisons and the hash use it."""
         return (self.months * DAYS_PER_MONTH + self.days) * MICROSECONDS_PER_DAY + self.microseconds
 
+    def sort_key(self) -> int:
+        """A number that compares as this value does."""
+        return self.span
+
     def __eq__(self, other: object) -> bool:
         return self.span == other.span if isinstance(other, Interval) else NotImplemented
 

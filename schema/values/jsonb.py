@@ -168,21 +168,22 @@ class Jsonb:
         if isinstance(other, Jsonb):
             if type(self._root) is str:
                 return bool(self._root == other._root)
-            return other is self or self._order() == other._order()
+            return other is self or self.sort_key() == other.sort_key()
         if isinstance(other, (dict, list)):
             try:
-                return self._order() == Jsonb(other)._order()
+                return self.sort_key() == Jsonb(other).sort_key()
             except DatabaseError:  # no JSON
                 return False
         return NotImplemented
 
     def __lt__(self, other: object) -> bool:
-        return self._order() < other._order() if isinstance(other, Jsonb) else NotImplemented
+        return self.sort_key() < other.sort_key() if isinstance(other, Jsonb) else NotImplemented
 
     def __hash__(self) -> int:
-        return hash(self._order())
+        return hash(self.sort_key())
 
-    def _order(self) -> tuple[Any, ...]:
+    def sort_key(self) -> tuple[Any, ...]:
+        """Plain values that compare as this value does."""
         root = self._root
         if type(root) is tuple:
             return _object_key(self._layout, root)

@@ -92,6 +92,10 @@ class Record(Sequence[Any]):
     def __iter__(self) -> Iterator[Any]:
         return iter(self.values)
 
+    def sort_key(self) -> list[Any]:
+        """Plain values that compare as this value does."""
+        return self._order(self.shape.sort_keys)
+
     def __eq__(self, other: object) -> bool:
         if isinstance(other, Record):
             return self._key() == other._key()

@@ -28,6 +28,13 @@ class TypedValue:
         """The value that the Python driver returns. The type's `coerce` must accept it."""
         return self
 
+    def sort_key(self) -> Any:
+        """Plain SQL values, or tuples of them, that compare as this value does. Every type with an order defines it.
+
+        Indexes on disk store the result, so it must not change between releases.
+        """
+        raise NotImplementedError  # abstract: each subclass with an order defines it
+
     def distribution_key(self) -> Any:
         """Plain SQL values that are equal if the values are equal. Writes from Dask hash them to choose a node."""
         return str(self)

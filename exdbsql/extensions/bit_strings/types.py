@@ -43,6 +43,9 @@ class Bits(TypedValue):
     def to_python(self) -> str:
         return self.digits
 
+    def sort_key(self) -> str:
+        return self.digits
+
     def __str__(self) -> str:
         return self.digits
 

@@ -49,6 +49,9 @@ class Citext(TypedValue):
     def __repr__(self) -> str:
         return f"Citext({self.text!r})"
 
+    def sort_key(self) -> str:
+        return self.key
+
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Citext) and self.key == other.key
 

@@ -102,7 +102,7 @@ class Hstore(TypedValue):
 
     to_json = to_python
 
-    def _order(self) -> tuple[Any, ...]:
+    def sort_key(self) -> tuple[Any, ...]:
         """PostgreSQL compares the bytes of all texts, then their number, and then where each ends."""
         texts = self.flat()
         parts = [(text or "").encode(*_codec(None)) for text in yielding(texts)]
@@ -119,7 +119,7 @@ class Hstore(TypedValue):
         return isinstance(other, Hstore) and self.pairs == other.pairs
 
     def __lt__(self, other: "Hstore") -> bool:
-        return self._order() < other._order() if isinstance(other, Hstore) else NotImplemented
+        return self.sort_key() < other.sort_key() if isinstance(other, Hstore) else NotImplemented
 
     def __hash__(self) -> int:
         return hash(tuple(self.pairs.items()))

@@ -148,6 +148,9 @@ class Range(Extent):
         """The two cuts, or None if the range is empty."""
         return None if self.start is _EMPTY_START else (self.start, self.end)
 
+    def sort_key(self) -> tuple[Any, ...]:
+        return () if self.empty else self.start + self.end
+
     def __eq__(self, other: object) -> bool:
         return type(other) is type(self) and self.start == other.start and self.end == other.end
 
@@ -194,6 +197,9 @@ class Multirange(Extent):
     @property
     def parts(self) -> tuple[Range, ...]:
         return self._parts
+
+    def sort_key(self) -> tuple[Any, ...]:
+        return tuple(map(Range.sort_key, self._parts))
 
     def __eq__(self, other: object) -> bool:
         return type(other) is type(self) and self._parts == other._parts

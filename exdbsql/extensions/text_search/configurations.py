@@ -67,6 +67,9 @@ class SearchObject(TypedValue):
     def to_python(self) -> str:
         return self.name
 
+    def sort_key(self) -> int:
+        return self.oid
+
     def __str__(self) -> str:
         return self.name
 

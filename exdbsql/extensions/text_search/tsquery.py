@@ -170,7 +170,7 @@ class TsQuery(TypedValue):
     def _identity(self) -> tuple[str | Operator, ...]:
         return tuple([node.lexeme if isinstance(node, Operand) else node for node in self.nodes])
 
-    def _sort_key(self) -> list[Any]:
+    def sort_key(self) -> list[Any]:
         """The sizes, then each operator before its right and left operands, and its distance after them."""
         key: list[Any] = [len(self.nodes), self._lexeme_bytes()]
         starts, distances = subtree_starts(self.nodes), list[tuple[int, int]]()
@@ -188,7 +188,7 @@ class TsQuery(TypedValue):
         return isinstance(other, TsQuery) and self._identity() == other._identity()
 
     def __lt__(self, other: "TsQuery") -> bool:
-        return self._sort_key() < other._sort_key() if isinstance(other, TsQuery) else NotImplemented
+        return self.sort_key() < other.sort_key() if isinstance(other, TsQuery) else NotImplemented
 
     def __hash__(self) -> int:
         return hash(self._identity())

@@ -195,7 +195,7 @@ class TsVector(TypedValue):
                 size += size % 2 + 2 + 2 * len(places)
         return size
 
-    def _sort_key(self) -> tuple[Any, ...]:
+    def sort_key(self) -> tuple[Any, ...]:
         entries = [
             (not places, lexeme, -len(places), [(-(p & MAX_POSITION), -p) for p in map(ord, places)])
             for lexeme, places in self.entries()
@@ -206,7 +206,7 @@ class TsVector(TypedValue):
         return isinstance(other, TsVector) and self.words == other.words and self.places == other.places
 
     def __lt__(self, other: "TsVector") -> bool:
-        return self._sort_key() < other._sort_key() if isinstance(other, TsVector) else NotImplemented
+        return self.sort_key() < other.sort_key() if isinstance(other, TsVector) else NotImplemented
 
     def __hash__(self) -> int:
         return hash((self.words, self.places))

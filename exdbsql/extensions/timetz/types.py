@@ -66,10 +66,13 @@ class TimeTz(TypedValue):
     def to_python(self) -> "time | TimeTz":
         return self if self.microseconds == MICROSECONDS_PER_DAY else self.clock().replace(tzinfo=self.zone)
 
+    def sort_key(self) -> tuple[int, int]:
+        return self.utc_microseconds, -self.seconds_east
+
     def __lt__(self, other: object) -> bool:
         if not isinstance(other, TimeTz):
             return NotImplemented
-        return (self.utc_microseconds, -self.seconds_east) < (other.utc_microseconds, -other.seconds_east)
+        return self.sort_key() < other.sort_key()
 
     def __str__(self) -> str:
         seconds, fraction = divmod(self.microseconds, SECOND)

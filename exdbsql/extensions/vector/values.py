@@ -136,6 +136,9 @@ class AnyVector(TypedValue):
         mine, theirs = self.numbers, other.numbers
         return (mine > theirs) - (mine < theirs)
 
+    def sort_key(self) -> tuple[Any, ...]:
+        return self.numbers
+
     def __eq__(self, other: object) -> bool:
         return self.compare(other) == 0 if isinstance(other, type(self)) else NotImplemented
 
@@ -281,6 +284,11 @@ class SparseVector(AnyVector):
         first = min((at for at, _ in mine.items() ^ theirs.items()), default=shared)
         a, b = (mine.get(first, 0), theirs.get(first, 0)) if first < shared else (self.dimensions, other.dimensions)
         return (a > b) - (a < b)
+
+    def sort_key(self) -> tuple[Any, ...]:
+        """An earlier element lies further from the other vector's zero. The end sorts before any element there."""
+        entries = [(1, -at, number) if number > 0 else (0, at, number) for at, number in self.entries().items()]
+        return (*entries, (0, self.dimensions))
 
     def __hash__(self) -> int:
         return hash((self.index_data, self.data))
