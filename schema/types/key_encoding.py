@@ -23,7 +23,7 @@ FE       NULL                         nothing
 
 Integers are big-endian. A digit is stored plus one in half a byte, and a half of zero ends the digits. A value of any
 other class is encoded as its ``sort_key()``, which consists of such values. A collation needs no support here, because
-an index holds the collation's sort keys.
+a query replaces collated text by its sort key.
 """
 
 from collections.abc import Callable, Sequence
