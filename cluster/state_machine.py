@@ -9,6 +9,7 @@ from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
+from exdbsql.cluster.core.spool import Spool
 from exdbsql.schema.base.shipment import Progress, TableShipment
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.model.difference import Sides
@@ -56,6 +57,13 @@ class StateMachine(Protocol):
 
     def local_snapshot(self) -> Iterator[bytes]:
         """Like `snapshot`, for this node's checkpoint. It may refer to local files, so it is never sent to a peer."""
+        ...
+
+    def new_spool(self) -> Spool:
+        """A spool for the chunks of an arriving snapshot. It changes no state, and `restore` takes what it gives.
+
+        It may decode and store each chunk at once, and give only a reference to the result.
+        """
         ...
 
     def restore(self, chunks: Iterator[bytes]) -> None:

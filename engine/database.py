@@ -13,6 +13,7 @@ from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.replication.snapshot_import import SnapshotImport
 from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
@@ -342,10 +343,11 @@ class Database(EngineState):
         return replicated_state.export_replicated(self, max_rows, max_bytes, by_column)
 
     def import_replicated(self, chunks: Iterable[bytes], committed: Iterable[PreparedCommit] = ()) -> None:
-        """Take over another node's replicated state;
-        :func:`exdbsql.engine.replication.replicated_state.import_replicated`.
-        """
-        replicated_state.import_replicated(self, chunks, committed)
+        """Replace the replicated state by a snapshot's, atomically (:class:`SnapshotImport`)."""
+        snapshot = SnapshotImport(self)
+        for chunk in chunks:
+            snapshot.add(chunk)
+        snapshot.install(committed)
 
     def stats(self) -> dict[str, Any]:
         """Figures for an operator: rows, versions kept, open transactions, positions, memory."""

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import msgpack
 
 from exdbsql.cluster.core.entries import COMMAND, READ_MARK, Append, AppendReply, GuardedAppend
+from exdbsql.cluster.core.incoming_snapshot import IncomingSnapshot
 from exdbsql.cluster.core.message_codec import configuration_from_wire
 from exdbsql.cluster.core.messages import MAX_NUMBER, Heartbeat, HeartbeatReply, SnapshotChunk, SnapshotReply
 from exdbsql.cluster.core.phases import FOLLOWER, NORMAL, RECOVERING
@@ -31,12 +32,7 @@ class Follower:
 
     def __init__(self, core: Core) -> None:
         self.core = core
-        self._incoming: tuple[int, int, int, int] | None = None
-        self._pieces: dict[int, bytes] = {}
-        self._wanted = 0
-        """Number of the first piece that is not there."""
-        self._total = MAX_NUMBER
-        """How many there are, when the last one has come."""
+        self.incoming: IncomingSnapshot | None = None
         self._unanswered: tuple[int, SnapshotChunk] | None = None
         self._postponed: Append | None = None
         """A message with only a commit index. The next reply to an Append or a heartbeat acknowledges it."""
@@ -52,8 +48,8 @@ class Follower:
             c.become_follower(sender)
         c.heard_leader_ms = c.now
         c.reset_deadline()
-        if self._incoming is not None and self._incoming[:2] != (sender, term):
-            self._incoming, self._pieces = None, {}  # this leader may have no need to send one
+        if self.incoming is not None and self.incoming.leader != (sender, term):
+            self.incoming = None  # this leader may have no need to send one
         return True
 
     # ---- entries ----
@@ -182,38 +178,38 @@ class Follower:
             c.commit_to(m.log_index)
             self._snapshot_reply(sender, m, TAKEN)
             return
-        transfer = (sender, m.term, m.log_index, m.index_term)
-        if transfer != self._incoming:
-            self._incoming, self._pieces, self._wanted, self._total = transfer, {}, 0, MAX_NUMBER
-        self._pieces[m.number] = m.data  # some before it may have been dropped, and come again
-        while self._wanted in self._pieces:
-            self._wanted += 1
-        if m.last:
-            self._total = m.number + 1
-        if self._wanted < self._total:
+        self._unanswered = None
+        try:
+            self._take_piece(sender, m)
+        except (Error, ValueError) as error:
+            self.incoming = None
+            c.events.append(Refused("snapshot", f"could not install the snapshot at index {m.log_index}: {error}"))
+            self._snapshot_reply(sender, m, REFUSED)
+
+    def _take_piece(self, sender: int, m: SnapshotChunk) -> None:
+        c, incoming = self.core, self.incoming
+        if incoming is None or not incoming.includes(m):
+            incoming = self.incoming = IncomingSnapshot(sender, m, c.port.new_spool())
+        incoming.heard_ms = c.now
+        incoming.add(m)
+        if not incoming.is_complete:
             self._unanswered = sender, m
-        else:
-            self._unanswered = None
-            self._snapshot_reply(sender, m, self._install(m))
+            return
+        self.incoming = None
+        configuration = configuration_from_wire(msgpack.unpackb(incoming.configuration))
+        c.restore(m.log_index, m.index_term, configuration, incoming.spool)
+        self._snapshot_reply(sender, m, TAKEN)
+
+    def tick(self) -> None:
+        """Release a snapshot that its sender has abandoned."""
+        if self.incoming is not None and self.core.now > self.incoming.heard_ms + self.core.config.resume_ms:
+            self.incoming = None
 
     def flush(self) -> None:
         """At the end of a turn: acknowledge what has come of a snapshot."""
         if self._unanswered is not None:
             (sender, m), self._unanswered = self._unanswered, None
-            self._snapshot_reply(sender, m, self._wanted)
-
-    def _install(self, m: SnapshotChunk) -> int:
-        pieces = [self._pieces[number] for number in range(self._total)]
-        self._pieces, self._incoming = {}, None
-        try:
-            configuration = configuration_from_wire(msgpack.unpackb(pieces[0]))
-            self.core.restore(m.log_index, m.index_term, configuration, pieces[1:])
-        except (Error, ValueError) as error:
-            self.core.events.append(
-                Refused("snapshot", f"could not install the snapshot at index {m.log_index}: {error}")
-            )
-            return REFUSED
-        return TAKEN
+            self._snapshot_reply(sender, m, 0 if self.incoming is None else self.incoming.wanted)
 
     def _snapshot_reply(self, sender: int, m: SnapshotChunk, wanted: int) -> None:
         c = self.core

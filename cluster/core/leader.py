@@ -15,7 +15,8 @@ The commit index is sent with the next entries. It is sent immediately if it cov
 that follower, because a caller is waiting. Otherwise, with `lazy`, it waits at most until the next `tell` or tick.
 
 Snapshots are produced by the thread that handles commits, so under load only a little is produced per tick. This
-throttling ends when the log retained behind the snapshot exceeds its bounds, or the follower would never catch up.
+throttling ends when the entries after the snapshot overflow into the backlog, or the follower would never catch up. A
+snapshot continues after a lost connection, because a large one might otherwise never end.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgpack
 
+from exdbsql.cluster.core.backlog import Backlog
 from exdbsql.cluster.core.configuration import Configuration
 from exdbsql.cluster.core.entries import (
     COMMAND,
@@ -67,6 +69,7 @@ class Leader:
     def __init__(self, core: Core) -> None:
         self.core = core
         self.progress: dict[int, Progress] = {}
+        self.backlog = Backlog(core.config)
         self.heartbeat_at = 0
         self.handing_to: int | None = None
         self.handing_until = 0
@@ -110,6 +113,7 @@ class Leader:
         self._beat()
 
     def stop(self) -> None:
+        self.backlog.clear()
         self.progress = {}
         self.handing_to = None
         self.core.membership.forget_requests()
@@ -154,7 +158,8 @@ class Leader:
     def on_connected(self, node_id: int, incarnation: int) -> None:
         p = self.progress.get(node_id)
         if p is not None:
-            p.probe()
+            if not (p.transfer and p.transfer.rewind()):
+                p.probe()
             p.heard_ms = p.moved_ms = self.core.now
             if incarnation:
                 self._learn(p, incarnation)
@@ -163,8 +168,6 @@ class Leader:
         """Step down if the connected nodes are no longer a quorum."""
         c = self.core
         self._quick = frozenset()
-        if node_id in self.progress:
-            self.progress[node_id].transfer = None
         if not c.rule.is_quorum(c.configuration, {c.id, *c.present}):
             c.become_follower(None)
         elif self.handing_to == node_id:
@@ -199,6 +202,7 @@ class Leader:
         self.telling = True
         self.sync_members()
         self._pace_snapshots()
+        self._release_unneeded()
         c.grants.tick()
         if c.now >= self.heartbeat_at:
             self._beat()
@@ -430,7 +434,9 @@ class Leader:
         if p.state == SNAPSHOT:
             self._feed_snapshot(to, p)
             return
-        if p.next <= log.base_index or (p.next == 1 and log.last_index and to in c.begin_elsewhere):
+        if (p.next <= log.base_index and p.next <= log.base_index - len(self.backlog)) or (
+            p.next == 1 and log.last_index and to in c.begin_elsewhere
+        ):
             if c.membership.leaving:
                 return  # this node's state machine stands still already; its successor has the state
             self._begin_snapshot(p)
@@ -444,6 +450,8 @@ class Leader:
                 LARGE_IN_FLIGHT if p.is_far_behind else c.config.max_inflight
             ):
                 self._append_to(to, p, c.config.max_append_entries)
+                if p.state != REPLICATE:
+                    return
                 p.is_far_behind = p.next <= log.last_index
             if p.sent_commit < c.commit and p.next > log.last_index and self._is_news(to, p):
                 self._tell_commit(to, p)
@@ -461,8 +469,14 @@ class Leader:
     def _append_to(self, to: int, p: Progress, max_entries: int) -> None:
         c, log = self.core, self.core.log
         prev = p.next - 1
-        entries = log.batch(p.next, max_entries, c.config.max_append_bytes) if max_entries else ()
-        term = log.term_at(prev)
+        if prev >= log.base_index:
+            entries = log.batch(p.next, max_entries, c.config.max_append_bytes) if max_entries else ()
+            term = log.term_at(prev)
+        elif (page := self.backlog.read(p.next)) is not None:
+            term, entries = page[0], page[1][:max_entries]
+        else:
+            p.probe()  # the next turn begins a snapshot
+            return
         assert term is not None
         if entries and self._forbids_early_commit(to, entries[-1]):
             c.send(to, GuardedAppend(c.cluster, c.term, prev, term, entries, c.commit, c.begun.get(term, 0)))
@@ -490,6 +504,8 @@ class Leader:
         index, term, configuration = self.core.snapshot_place()
         p.transfer = Transfer(index, term, _with_head(configuration, self.core.port.pieces()))
         p.state = SNAPSHOT
+        if p.mark <= index:
+            p.mark = 0  # a durable node holds all entries before its RECOVERY entry in memory, so that must come soon
 
     def begin_snapshots(self) -> None:
         """Start snapshots for followers that may need one, before the state machine becomes unavailable."""
@@ -501,7 +517,7 @@ class Leader:
 
     def _pace_snapshots(self) -> None:
         c = self.core
-        self._is_paced = c.commit > self._commit_at_tick and c.is_log_within_bounds
+        self._is_paced = c.commit > self._commit_at_tick and c.is_log_within_bounds and not self.backlog
         self._commit_at_tick = c.commit
         for p in self.progress.values():
             if p.transfer is not None:
@@ -520,19 +536,40 @@ class Leader:
             transfer.spent_bytes += len(data) + PIECE_OVERHEAD
             c.send(to, SnapshotChunk(c.cluster, c.term, transfer.log_index, transfer.term, number, last, data))
 
-    def needed_from(self) -> int:
-        """The lowest log index that a connected follower still needs."""
-        c = self.core
-        lowest = c.log.last_index + 1
-        for node_id, p in self.progress.items():
-            if node_id in c.present:
-                lowest = min(lowest, p.transfer.log_index + 1 if p.transfer else p.match + 1)
-        return lowest
+    # ---- the backlog ----
 
-    def snapshot_bytes(self) -> int:
-        """The size of the largest snapshot sent to a connected follower that has not caught up yet."""
-        present = self.core.present
-        return max((p.snapshot_bytes() for i, p in self.progress.items() if i in present), default=0)
+    def needed_from(self) -> int:
+        """The lowest log index that a follower still needs."""
+        needs = (p.transfer.log_index if p.transfer else p.match for p in self._served())
+        return min(needs, default=self.core.log.last_index) + 1
+
+    def _served(self) -> list[Progress]:
+        """The connected followers, and those that have lost their connection during or just after a snapshot."""
+        return [p for i, p in self.progress.items() if i in self.core.present or p.snapshot_bytes()]
+
+    def keep_backlog(self, last: int) -> None:
+        """Keep the needed entries up to `last`, before the log drops them.
+
+        The limit is four times the log's bounds, or else `backlog_bytes` more than the largest snapshot under way.
+        """
+        log, config, backlog = self.core.log, self.core.config, self.backlog
+        needed = self.needed_from()
+        backlog.drop_before(needed)
+        size = log.size + backlog.size
+        is_short = len(log) + len(backlog) <= 4 * config.compact_entries and size <= 4 * config.compact_bytes
+        if is_short or size <= config.backlog_bytes + max((p.snapshot_bytes() for p in self._served()), default=0):
+            backlog.extend(log, max(needed, log.base_index + 1), last)
+        else:
+            backlog.clear()
+
+    def _release_unneeded(self) -> None:
+        c = self.core
+        for node_id, p in self.progress.items():
+            if node_id not in c.present and c.now > p.heard_ms + c.config.resume_ms:
+                p.taken_bytes = 0
+                p.probe()
+        if self.backlog:
+            self.backlog.drop_before(self.needed_from())
 
     # ---- handing over ----
 

@@ -25,7 +25,7 @@ There is no flow control across leaders.
 """
 
 import random
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, Protocol
 
 import msgpack
@@ -76,6 +76,7 @@ from exdbsql.cluster.core.ready import (
 )
 from exdbsql.cluster.core.recovery import Recovery
 from exdbsql.cluster.core.settings import ReplicaConfig
+from exdbsql.cluster.core.spool import Spool
 from exdbsql.cluster.core.watermarks import RollbackDetector
 from exdbsql.schema.errors import ClusterStoppedError
 
@@ -93,6 +94,10 @@ class SnapshotPort(Protocol):
 
     def pieces(self) -> Iterator[bytes]:
         """The state at the applied index, in bounded pieces; later applies do not disturb it."""
+        ...
+
+    def new_spool(self) -> Spool:
+        """A spool that collects the argument of `install`."""
         ...
 
     def install(self, pieces: Iterable[bytes], log_index: int) -> None:
@@ -241,6 +246,7 @@ class Core:
             return
         self.bootstrap.tick()
         self.recovery.tick()
+        self.following.tick()
         self.membership.tick()
         self.promise.tick()
         self.lease.tick()
@@ -509,7 +515,7 @@ class Core:
         self.events.append(Left())
         self.enter(LEFT)
 
-    def restore(self, index: int, term: int, configuration: Configuration, pieces: Sequence[bytes]) -> None:
+    def restore(self, index: int, term: int, configuration: Configuration, pieces: Spool) -> None:
         """Take a snapshot in place of the log. May raise what the state machine raises; then nothing changed."""
         self.port.install(pieces, index)
         was_member = self.id in self.configurations[-1].ids()
@@ -520,7 +526,7 @@ class Core:
         self.special.clear()
         self.unsaved_from = None
         if self.config.durable:
-            self.unsaved_snapshot = SnapshotData(index, term, configuration, tuple(pieces))
+            self.unsaved_snapshot = SnapshotData(index, term, configuration, pieces)
         self.refresh()
         self.membership.on_committed(configuration)
         if was_member:
@@ -533,11 +539,7 @@ class Core:
         return log.last_index - log.base_index <= config.compact_entries and log.size <= config.compact_bytes
 
     def compact(self) -> None:
-        """Compact the log to its bounds.
-
-        Entries that connected followers need are kept up to four times the bounds, or up to the size of a snapshot
-        being sent. Under continuous writes, a follower would otherwise need one snapshot after another.
-        """
+        """Compact the log to its bounds. A leader moves the entries that followers need to its backlog."""
         log, config = self.log, self.config
         if self.is_log_within_bounds:
             return
@@ -545,14 +547,13 @@ class Core:
             return  # the state machine stands still: the log is all that this node could give a successor
         entries = config.compact_entries // 2
         drop_to = min(self.applied, log.last_index - min(entries, LATEST))
-        is_short = len(log) <= 4 * config.compact_entries and log.size <= 4 * config.compact_bytes
-        if is_short or log.size <= self.leading.snapshot_bytes():
-            drop_to = min(drop_to, self.leading.needed_from() - 1)
-            if drop_to - log.base_index < len(log) // 8:
-                return  # the rest is moved each time, and a follower that catches up answers often
         target = log.first_within(entries, config.compact_bytes // 2, drop_to) - 1
+        if (needed := self.leading.needed_from()) <= target:  # copying takes time, so the steps are smaller
+            least = log.first_within(config.compact_entries * 7 // 8, config.compact_bytes * 7 // 8, drop_to) - 1
+            target = max(needed - 1, least)
         if target <= log.base_index:
             return
+        self.leading.keep_backlog(target)
         log.compact_to(target)
         self.begun = {t: leader for t, leader in self.begun.items() if t >= log.base_term}
         while len(self.configurations) > 1 and self.configurations[1].log_index <= target:

@@ -1,10 +1,12 @@
 """The immutable settings of a replica."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.quorum import QuorumCallback
 from exdbsql.cluster.core.ready import Marker, Saved
+from exdbsql.cluster.core.spool import IndexedSpool
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,6 +30,9 @@ class ReplicaConfig:
         max_append_entries, max_append_bytes: bounds of one Append message.
         max_inflight: Append messages on the way to one node before it has answered.
         compact_entries, compact_bytes: the log keeps at most about so much of what is applied.
+        new_spool: makes a place for bulk data.
+        backlog_bytes: by how much the entries for a lagging follower may exceed its snapshot (``backlog.py``).
+        resume_ms: for how long an interrupted snapshot can continue.
         snapshot_pace_bytes: of a snapshot for one node between two ticks, while others commit (``leader.py``).
         max_outstanding: submitted and not yet settled; `submit` beyond it raises.
         lazy: a leader tells followers which nobody waits at of what is committed with the next entries, when the host
@@ -58,6 +63,9 @@ class ReplicaConfig:
     max_inflight: int = 64
     compact_entries: int = 200_000
     compact_bytes: int = 64 << 20
+    new_spool: Callable[[], IndexedSpool] = list
+    backlog_bytes: int = 0
+    resume_ms: int = 60_000
     snapshot_pace_bytes: int = 384 << 10
     max_outstanding: int = 100_000
     lazy: bool = False

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
+from exdbsql.cluster.core.spool import Spool
 from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.threads.strand import Strand
@@ -36,9 +37,24 @@ class HostedMachine(CountedMachine):
                 return strand.offload(partial(super().apply, index, origin, command))
         return super().apply(index, origin, command)
 
+    def new_spool(self) -> Spool:
+        """A spool for the chunks of an arriving snapshot."""
+        return _OffloadedSpool(super().new_spool(), self.strand)
+
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the state by a snapshot's."""
         self.strand.offload(partial(super().restore, chunks))
 
     def _begin(self) -> None:
         self.strand.offload(super()._begin)
+
+
+class _OffloadedSpool:
+    def __init__(self, spool: Spool, strand: Strand) -> None:
+        self._spool, self._strand = spool, strand
+
+    def append(self, piece: bytes, /) -> None:
+        self._strand.offload(partial(self._spool.append, piece))
+
+    def __iter__(self) -> Iterator[bytes]:
+        return iter(self._spool)

@@ -39,6 +39,7 @@ from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.cluster.replica.disk import DiskWriter, LogDisk
+from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 from exdbsql.cluster.replica.reports import why_no_leader
@@ -85,6 +86,9 @@ log = logging.getLogger("exdbsql.cluster")
 
 CONGESTED_BYTES: Final = 1 << 20
 """An exchange pauses while this much waits to be sent on its connection."""
+
+BACKLOG_BYTES: Final = 1 << 30
+"""The `ReplicaConfig.backlog_bytes` of a durable node, whose backlog is in files."""
 
 FAR_S: Final = 0.0002
 """Where the network takes longer than this to the nearest node and back, in s, it is most of what a commit takes. (Loopback has 10 µs.)"""
@@ -150,6 +154,10 @@ class Runtime:
         if resumed is None:
             config = self._replica_config(marker_file.read(), debug)
             left, is_durable = marker_file.read_left(), disk is not None
+            if is_durable:
+                config = replace(
+                    config, new_spool=partial(FileSpool, marker_file.path.parent), backlog_bytes=BACKLOG_BYTES
+                )
             if founds is None:
                 # A new cluster would begin without the rows that the disk still has.
                 founds = left is None or not is_durable

@@ -15,6 +15,7 @@ from exdbsql.cluster.core.entries import COMMAND, CONFIG, FENCE, MEETING, RECOVE
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import OutcomeMark, VerdictReached
 from exdbsql.cluster.core.settings import ReplicaConfig
+from exdbsql.cluster.core.spool import Spool
 from exdbsql.cluster.features import OUTCOME_HASHES
 from exdbsql.cluster.replica.agreements import Agreements, left_by
 from exdbsql.cluster.replica.deduplication import Deduplicator
@@ -27,6 +28,21 @@ from exdbsql.schema.errors import CommitOutcomeUnknownError, OperationalError, P
 
 _of_fields: Final = tuple.__new__
 """Makes a named tuple without a call into Python."""
+
+
+class SpoolWithHead:
+    """Keeps the first piece, and passes the others to another spool."""
+
+    def __init__(self, rest: Spool) -> None:
+        self._head: list[bytes] = []
+        self._rest = rest
+
+    def append(self, piece: bytes, /) -> None:
+        """Add the next piece."""
+        (self._rest if self._head else self._head).append(piece)
+
+    def __iter__(self) -> Iterator[bytes]:
+        return chain(self._head, self._rest)
 
 
 class Applier:
@@ -177,6 +193,10 @@ class Applier:
         outcomes = [self.check.hash.value] if self.agreements.feature_level >= OUTCOME_HASHES else []
         head = msgpack.packb([self.duplicates.to_wire(), self.agreements.to_wire(), self.applied_term, *outcomes])
         return chain([head], self._machine.local_snapshot() if is_local else self._machine.snapshot())
+
+    def new_spool(self) -> Spool:
+        """A spool for the argument of `install`. A leaving node keeps the pieces as they are, to save them."""
+        return self.core.config.new_spool() if self.detached else SpoolWithHead(self._machine.new_spool())
 
     def install(self, pieces: Iterable[bytes], log_index: int) -> None:
         """Replace the state atomically."""

@@ -6,6 +6,7 @@ first start. An attach that finds no cluster, or the wrong one, therefore loses 
 
 from collections.abc import Callable, Iterator, Sequence
 
+from exdbsql.cluster.core.spool import Spool
 from exdbsql.cluster.state_machine import Origin, Part, SequenceStore, StateMachine
 
 
@@ -82,6 +83,10 @@ class CountedMachine:
         if self._first_state is not None:
             self._begin()
         return self._machine.local_snapshot()
+
+    def new_spool(self) -> Spool:
+        """A spool for the chunks of an arriving snapshot."""
+        return self._machine.new_spool()
 
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the state by a snapshot's."""

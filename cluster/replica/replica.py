@@ -150,7 +150,7 @@ class Replica:
         if self.config.durable:
             if (core.out or core.applied > applied) and core.persistence.may_wait():
                 self.has_ready = True
-            else:
+            elif not (core.remove_marker and core.unsaved_snapshot and applier.missed):  # a state that nobody holds
                 save = core.persistence.take(applier.outcome_mark)
         ready = Ready(core.marker, save, core.remove_marker, core.out, applier.outcomes, core.events)
         if core.remove_marker:
@@ -176,8 +176,12 @@ class Replica:
 
     def checkpoint(self) -> Checkpoint | None:
         """A checkpoint of the current state, or None if the node cannot provide one now."""
+        return self.applied_state() if self.core.phase == NORMAL and not self.applier.detached else None
+
+    def applied_state(self) -> Checkpoint | None:
+        """Like `checkpoint`, in any phase. None if the state machine has missed a part of the log."""
         core = self.core
-        if core.phase != NORMAL or self.applier.detached:
+        if self.applier.missed:
             return None
         return Checkpoint(*core.snapshot_place(), self.applier.pieces(is_local=True), core.persistence.since_applied())
 
@@ -324,6 +328,7 @@ class Replica:
         self.has_ready = True
         self.applier.detached = True
         self.core.lease.drop()
+        self.core.following.incoming = None  # its spool is the state machine's
         self.core.membership.leave()
 
     @property

@@ -2,11 +2,14 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import Final
 
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.phases import ASKING, ENDED, FOUNDED, IN_CLUSTER, NORMAL, WAITING
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import OutcomesDiffer
+
+_REPORTED_BYTES: Final = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,6 +122,8 @@ def _waiting_for(core: Core, caught_up: bool, may_propose: bool, count: QuorumCo
         return f"a quorum: {count.text}"
     if core.leader is None:
         return "the end of an election"
+    if (incoming := core.following.incoming) is not None and incoming.size >= _REPORTED_BYTES:
+        return f"its state, which comes from node {core.leader}: {incoming.size / 1e6:.0f} MB received"
     if core.phase != NORMAL:
         return f"its state, which comes from node {core.leader}"
     if core.id not in core.configuration.ids():

@@ -1,4 +1,4 @@
-"""Export and installation of state machine snapshots for joining nodes.
+"""Exports state machine snapshots for joining nodes. :mod:`.snapshot_import` installs them.
 
 A snapshot contains the dictionary with its ids, the replicated rows, the log position and the certification history.
 The history lets the new node certify like the others at once (R2). The chunks have a bounded size::
@@ -12,30 +12,22 @@ The history lets the new node certify like the others at once (R2). The chunks h
     ["claims", floor, [claim, ...]]                                  from feature level 3 on; any number, in order
     ["end", number of rows]
 
-Export uses a read-only transaction, so later entries can be applied meanwhile. A complete snapshot is installed as one
-atomic commit. Missing LOCAL and DISTRIBUTED tables are created, and existing ones keep their rows.
+Export uses a read-only transaction, so later entries can be applied meanwhile.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.ddl.definitions import adopt
-from exdbsql.engine.ddl.index_problems import review_tables
-from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.certification import CertificationHistory, Remembered
-from exdbsql.engine.txn.claims import Claim, claim_from_wire
-from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.engine.txn.certification import Remembered
+from exdbsql.engine.txn.claims import Claim
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.errors import ProtocolError
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
-from exdbsql.schema.types.codec import is_identical, pack, unpack, unpack_tuples
+from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
-from exdbsql.schema.types.column_decoding import unpack_chunk
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
@@ -174,170 +166,3 @@ def _memory_batches(memory: list[Remembered], live: set[int], max_keys: int) -> 
             room -= len(piece)
     if batch:
         yield batch
-
-
-@dataclass(slots=True)
-class _Arrived:
-    """A snapshot as it was received, before anything of it is in force."""
-
-    position: int
-    dictionary: Dictionary
-    rows: dict[int, dict[Key, Row]] = field(default_factory=dict)
-    stores: dict[int, TableStore] = field(default_factory=dict)
-    memory: list[tuple[int, int, int, list[Key]]] = field(default_factory=list)
-    claims: list[Claim] = field(default_factory=list)
-    claims_floor: int = 0
-    sequences: dict[int, int] = field(default_factory=dict)
-    sequence_versions: list[tuple[int, int, int | None]] = field(default_factory=list)
-
-
-def position_of(first_chunk: bytes) -> int | None:
-    """Return a snapshot's log position: 0 for the initial state, or None if the data does not start a snapshot."""
-    match unpack(first_chunk) if first_chunk else None:
-        case ["head", _, int(position), *_]:
-            return position
-    return None
-
-
-def import_replicated(
-    database: "EngineState", chunks: Iterable[bytes], committed: Iterable[PreparedCommit] = ()
-) -> None:
-    """Replace the replicated state by a snapshot's, atomically.
-
-    Args:
-        database: where to.
-        chunks: the snapshot.
-        committed: of the commits that are pending here, those whose replicated part is in it: the rest of them comes
-            with it.
-
-    Raises:
-        ProtocolError: the chunks are no complete snapshot; nothing has changed then.
-    """
-    arrived = _receive(chunks)
-    with database.commit_lock:
-        adopt(database, arrived.dictionary, rows=lambda: _publish_rows(database, arrived, committed))
-        database.state_replaced_at = database.head[0]
-        database.sequences.replace(arrived.sequences, arrived.sequence_versions)
-        claims = database.certification.claims
-        claims.install(arrived.claims_floor, arrived.claims)
-        _install_history(database, arrived.memory)
-        database.certification.claims = claims
-        for store in database.tables.values():
-            for index in store.functional_indexes:
-                index.created_at = arrived.position
-        review_tables(database)
-    database.prune()
-
-
-def _publish_rows(database: "EngineState", arrived: _Arrived, committed: Iterable[PreparedCommit]) -> None:
-    changes = _node_local_writes(database, committed)
-    for store in database.tables.values():
-        if store.kind is TableKind.REPLICATED:
-            writes = _difference(store.rows_at(), arrived.rows.get(store.definition.id, {}))
-            if writes:
-                changes.append((store, writes))
-    database.publish(changes, arrived.position)
-
-
-def _node_local_writes(database: "EngineState", committed: Iterable[PreparedCommit]) -> Changes:
-    """What these commits have changed of LOCAL and DISTRIBUTED tables; they are not pending any more."""
-    by_store: dict[TableStore, dict[Key, Row | None]] = {}
-    for prepared in committed:
-        if prepared.is_open:
-            for store, writes in node_local_writes(database, prepared):
-                by_store.setdefault(store, {}).update(writes)
-            database.close_prepared(prepared)
-    return list(by_store.items())
-
-
-def _receive(chunks: Iterable[bytes]) -> _Arrived:
-    """Read and check all chunks."""
-    arrived: _Arrived | None = None
-    ended = False
-    try:
-        for chunk in chunks:
-            kind, *parts = unpack_chunk(chunk)
-            if ended or (kind == "head") is not (arrived is None):
-                raise ProtocolError("the chunks of a snapshot arrived out of order")
-            if arrived is None:
-                arrived = _read_head(unpack(chunk)[1:])
-            elif kind == "rows":
-                _read_rows(arrived, parts)
-            elif kind == "memory":
-                _read_memory(arrived, parts)
-            elif kind == "claims":
-                _, arrived.claims_floor, claims = unpack_tuples(chunk)
-                arrived.claims += map(claim_from_wire, claims)
-            elif kind == "sequences":
-                arrived.sequences = {int(one): int(upcoming) for one, upcoming in parts[0]}
-            elif kind == "sequence versions":
-                arrived.sequence_versions = [(int(one), int(n), gap and int(gap)) for one, n, gap in parts[0]]
-            elif kind == "end":
-                ended = sum(map(len, arrived.rows.values())) == parts[0]
-            else:
-                raise ProtocolError(f"unknown chunk {kind!r} in a snapshot")
-    except (TypeError, ValueError, KeyError, IndexError) as problem:
-        raise ProtocolError(f"invalid snapshot: {problem}") from problem
-    if arrived is None or not ended:
-        raise ProtocolError("the snapshot is incomplete")
-    return arrived
-
-
-def _read_head(parts: list[Any]) -> _Arrived:
-    format_version, position, dictionary = parts
-    if format_version != FORMAT:
-        raise ProtocolError(f"the snapshot has format {format_version}, this version reads {FORMAT}")
-    return _Arrived(int(position), dictionary_from_wire(dictionary))
-
-
-def _read_rows(arrived: _Arrived, parts: list[Any]) -> None:
-    table_id, keys, rows = parts
-    table = arrived.dictionary.table_by_id(table_id)
-    if table is None:
-        raise ProtocolError(f"the snapshot has rows of a table {table_id} that its dictionary lacks")
-    # The table may not exist yet. An empty stand-in supplies its keys and its pools of values.
-    store = arrived.stores.get(table_id) or arrived.stores.setdefault(table_id, TableStore(table, 0))
-    if keys == BY_COLUMN:
-        for batch in rows:
-            arrived.rows.setdefault(table_id, {}).update(zip(*store.unpack(batch), strict=True))
-        return
-    if set(map(type, rows)) - {tuple} or set(map(len, rows)) - {len(table.columns)}:
-        raise ProtocolError(f"the snapshot has rows of another shape for table {table.name}")
-    rows = store.sharing.many(rows)
-    if keys is None:
-        if store.key_of is None:
-            raise ProtocolError(f"the snapshot lacks the row ids of table {table.name}")
-        keys = map(store.key_of, rows)
-    arrived.rows.setdefault(table_id, {}).update(zip(keys, rows, strict=True))
-
-
-def _read_memory(arrived: _Arrived, parts: list[Any]) -> None:
-    for position, origin, table_id, keys in parts[0]:
-        table = arrived.dictionary.table_by_id(table_id)
-        if table is None or type(position) is not int or type(origin) is not int:
-            raise ProtocolError(
-                f"the snapshot has certification history for a table {table_id!r:.40} that its dictionary lacks"
-            )
-        arrived.memory.append((position, origin, table_id, list(keys)))
-
-
-def _difference(there: Mapping[Key, Row], wanted: dict[Key, Row]) -> Mapping[Key, Row | None]:
-    """The row changes that turn `there` into `wanted`."""
-    if not there:
-        return wanted
-    writes: dict[Key, Row | None] = {key: None for key in there if key not in wanted}
-    writes.update((key, row) for key, row in wanted.items() if not is_identical(there.get(key), row))
-    return writes
-
-
-def _install_history(database: "EngineState", memory: list[tuple[int, int, int, list[Key]]]) -> None:
-    """Make the certification history of this node that of the snapshot."""
-    for store in database.tables.values():
-        store.touched = {}
-    database.certification = CertificationHistory(rules=database.certification.rules)
-    for position, origin, table_id, keys in memory:
-        store = database.tables_by_id[table_id]
-        if store.key_of is not None:  # the objects of the rows replace the decoded keys
-            keys = [key if (row := store.newest(key)) is None else store.key_of(row) for key in keys]
-        store.touched.update(dict.fromkeys(keys, (position, origin)))
-        database.certification.note(position, origin, store, keys)

@@ -30,7 +30,7 @@ from exdbsql.engine.compat import index_rules, text_ddl
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.empty_stack import with_room
-from exdbsql.engine.replication.replicated_state import export_replicated, position_of
+from exdbsql.engine.replication.replicated_state import export_replicated
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.ddl_parts import with_parts, without_parts
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
@@ -38,6 +38,7 @@ from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import commit_ids, early_data, logged_sequences, rehearsals
 from exdbsql.replication.backup_marks import MARK, BackupMarks
 from exdbsql.replication.detachment import KeptTables
+from exdbsql.replication.incoming_state import IncomingState
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -227,31 +228,36 @@ class ReplicatedStateMachine:
         tables = export_replicated(self._engine, self._max_rows, self._max_bytes, self._by_column, without)
         return itertools.chain(beside, tables)
 
+    def new_spool(self) -> IncomingState:
+        """A spool that prepares the chunks of a snapshot for `restore` as they arrive."""
+        return IncomingState(self._engine)
+
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the replicated state by a snapshot's; on an error nothing changed."""
         with_room(partial(self._restore, chunks))  # it holds definitions
         self.broker.mark_gap("The node caught up with its cluster from a snapshot.")
 
     def _restore(self, chunks: Iterator[bytes]) -> None:
+        state = IncomingState.of(self._engine, chunks if self.starting is None else self.starting.restoring(chunks))
+        records, tables = iter(state.records), state.tables
+        parts = early_data.Parts.from_chunks(records)
+        named = self.named.after(records)
+        local_write_tokens = LocalWriteTokens.from_chunk(next(records, b""))
+        if next(records, None) is not None:
+            raise ProtocolError("the chunks of a snapshot arrived out of order")
+        tables.require_complete()
         if self.starting is not None:
-            self._parts = early_data.Parts.from_chunks(chunks)
-            self.named = self.named.after(chunks)
-            self._local_write_tokens = LocalWriteTokens.from_chunk(next(chunks, b""))
-            self._engine.import_replicated(self.starting.restoring(chunks))
+            self._parts, self.named, self._local_write_tokens = parts, named, local_write_tokens
+            tables.install()
             self.starting.restored()
             return
         if self._storage is not None:
             self._storage.replaced()
-        parts = early_data.Parts.from_chunks(chunks)
-        named = self.named.after(chunks)
-        local_write_tokens = LocalWriteTokens.from_chunk(next(chunks, b""))
-        head = next(chunks, b"")
-        position = position_of(head)
-        if position is not None and (position == 0 or position < self._engine.applied_position):
+        if tables.position == 0 or tables.position < self._engine.applied_position:
             self._kept.set_aside()
         took_place = local_write_tokens.of_node(self._node_id)
         committed = [prepared for token, prepared in copy_of(self._prepared).items() if token in took_place]
-        self._engine.import_replicated(itertools.chain((head,), chunks), committed)
+        tables.install(committed)
         self._parts, self.named, self._local_write_tokens = parts, named, local_write_tokens
         self._kept.after_snapshot()
 

@@ -39,6 +39,8 @@ class KeyValueMachine:
     def local_snapshot(self) -> Iterator[bytes]:
         return self.snapshot()
 
+    new_spool = list
+
     def restore(self, chunks: Iterator[bytes]) -> None:
         rows = [row for chunk in chunks for row in msgpack.unpackb(chunk)]
         self.values = {key: value for key, value, _ in rows}

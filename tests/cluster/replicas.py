@@ -27,6 +27,8 @@ class Ledger:
     def local_snapshot(self) -> Iterator[bytes]:
         return self.snapshot()
 
+    new_spool = list
+
     def restore(self, chunks: Iterator[bytes]) -> None:
         self.lines = list(chunks)
 

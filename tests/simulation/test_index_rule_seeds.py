@@ -100,9 +100,9 @@ def test_verdicts_follow_the_rules_of_the_active_level(machine, seeds):
         ("engine.compat.index_rules._BY_LEVEL", {0: RULES[0], 1: RULES[0]}),
         ("engine.compat.index_rules._different", lambda index, old: index),
         ("engine.compat.index_rules.same", lambda *values: True),
-        ("engine.replication.replicated_state._install_history", lambda *arguments: None),
+        ("engine.replication.snapshot_import._install_history", lambda *arguments: None),
         ("engine.mvcc.table.TableStore.retired_indexes", lambda store: ()),
-        ("engine.replication.replicated_state.CertificationHistory", lambda **options: CertificationHistory()),
+        ("engine.replication.snapshot_import.CertificationHistory", lambda **options: CertificationHistory()),
     ],
 )
 def test_a_broken_rule_is_found(monkeypatch, rule, broken):

@@ -290,9 +290,9 @@ def test_pieces_of_a_leader_that_is_gone_are_dropped() -> None:
     follower, other = cluster.nodes[(leads + 1) % 3], (leads + 2) % 3
     core = follower.core
     follower.step(leads, SnapshotChunk(core.cluster, core.term, 100, core.term, 0, False, LARGE))
-    assert core.following._pieces
+    assert core.following.incoming
     follower.step(other, Heartbeat(core.cluster, core.term + 1))
-    assert not core.following._pieces
+    assert not core.following.incoming
 
 
 def test_a_node_that_ends_by_a_snapshot_is_not_waited_for() -> None:

@@ -16,6 +16,7 @@ from functools import cache
 from random import Random
 from zlib import crc32
 
+from exdbsql.cluster.replica.applier import SpoolWithHead
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.prepare import Planner
@@ -227,6 +228,9 @@ class EngineMachine:
 
     def local_snapshot(self) -> Iterator[bytes]:
         return self._pieces(self.replication.log.local_snapshot())
+
+    def new_spool(self):
+        return SpoolWithHead(self.replication.log.new_spool())
 
     def restore(self, chunks: Iterator[bytes]) -> None:
         """From another node's."""

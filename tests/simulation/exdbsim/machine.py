@@ -89,6 +89,8 @@ class Model:
     def local_snapshot(self) -> Iterator[bytes]:
         return self.snapshot()
 
+    new_spool = list
+
     def restore(self, chunks: Iterator[bytes]) -> None:
         rows, applied, digest, position = marshal.loads(b"".join(chunks))
         assert position >= self.position, "a snapshot took the state back"

@@ -1,0 +1,156 @@
+"""Reads the chunks of a snapshot (:mod:`.replicated_state`) one at a time, and installs them as one atomic commit.
+
+Missing LOCAL and DISTRIBUTED tables are created, and existing ones keep their rows.
+"""
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.ddl.definitions import adopt
+from exdbsql.engine.ddl.index_problems import review_tables
+from exdbsql.engine.ddl.node_local_rows import node_local_writes
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.replication.received_tables import ReceivedTables
+from exdbsql.engine.replication.replicated_state import FORMAT
+from exdbsql.engine.txn.certification import CertificationHistory
+from exdbsql.engine.txn.claims import Claim, claim_from_wire
+from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
+from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
+from exdbsql.schema.types.column_decoding import unpack_chunk
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.state import EngineState
+
+_HEAD: Final = pack("head")
+
+
+def is_head(chunk: bytes) -> bool:
+    """Whether a chunk begins a snapshot."""
+    return chunk.startswith(_HEAD, 1)
+
+
+class SnapshotImport:
+    """A snapshot that is not in force yet. Dropping it leaves the database unchanged.
+
+    Attributes:
+        has_begun, is_complete: whether the first and the last chunk have been read.
+        position: the snapshot's log position, which is 0 for the initial state.
+    """
+
+    _dictionary: Dictionary
+    _tables: ReceivedTables
+
+    def __init__(self, database: "EngineState") -> None:
+        self.has_begun = self.is_complete = False
+        self.position = 0
+        self._database = database
+        self._history: list[tuple[int, int, int, list[Key]]] = []
+        self._claims: list[Claim] = []
+        self._claims_floor = 0
+        self._sequences: dict[int, int] = {}
+        self._sequence_versions: list[tuple[int, int, int | None]] = []
+
+    def add(self, chunk: bytes) -> None:
+        """Take the next chunk. Raises ProtocolError if it is invalid."""
+        try:
+            kind, *parts = unpack_chunk(chunk)
+            if self.is_complete or (kind == "head") is self.has_begun:
+                raise ProtocolError("the chunks of a snapshot arrived out of order")
+            self._read(kind, parts, chunk)
+        except (TypeError, ValueError, KeyError, IndexError) as problem:
+            raise ProtocolError(f"invalid snapshot: {problem}") from problem
+
+    def _read(self, kind: str, parts: list[Any], chunk: bytes) -> None:
+        if kind == "head":
+            self._read_head(*unpack(chunk)[1:])
+        elif kind == "rows":
+            self._tables.add(*parts)
+        elif kind == "memory":
+            self._read_history(*parts)
+        elif kind == "claims":
+            _, self._claims_floor, claims = unpack_tuples(chunk)
+            self._claims += map(claim_from_wire, claims)
+        elif kind == "sequences":
+            self._sequences = {int(one): int(upcoming) for one, upcoming in parts[0]}
+        elif kind == "sequence versions":
+            self._sequence_versions = [(int(one), int(n), gap and int(gap)) for one, n, gap in parts[0]]
+        elif kind == "end":
+            self.is_complete = self._tables.count() == parts[0]
+        else:
+            raise ProtocolError(f"unknown chunk {kind!r} in a snapshot")
+
+    def _read_head(self, format_version: int, position: int, dictionary: Any) -> None:
+        if format_version != FORMAT:
+            raise ProtocolError(f"the snapshot has format {format_version}, this version reads {FORMAT}")
+        self.position, self._dictionary = int(position), dictionary_from_wire(dictionary)
+        self._tables = ReceivedTables(self._database, self._dictionary)
+        self.has_begun = True
+
+    def _read_history(self, entries: Iterable[Any]) -> None:
+        for position, origin, table_id, keys in entries:
+            if self._dictionary.table_by_id(table_id) is None or type(position) is not int or type(origin) is not int:
+                raise ProtocolError(
+                    f"the snapshot has certification history for a table {table_id!r:.40} that its dictionary lacks"
+                )
+            self._history.append((position, origin, table_id, list(keys)))
+
+    def require_complete(self) -> None:
+        """Raise ProtocolError if chunks or rows are missing."""
+        if not self.is_complete:
+            raise ProtocolError("the snapshot is incomplete")
+
+    def install(self, committed: Iterable[PreparedCommit] = ()) -> None:
+        """Replace the replicated state.
+
+        Args:
+            committed: the pending commits whose replicated writes the snapshot includes. Their other writes are
+                published with it.
+
+        Raises:
+            ProtocolError: the snapshot is incomplete; nothing has changed.
+        """
+        self.require_complete()
+        database = self._database
+        with database.commit_lock:
+            adopt(database, self._dictionary, rows=lambda: self._publish_rows(committed))
+            database.state_replaced_at = database.head[0]
+            database.sequences.replace(self._sequences, self._sequence_versions)
+            claims = database.certification.claims
+            claims.install(self._claims_floor, self._claims)
+            _install_history(database, self._history)
+            database.certification.claims = claims
+            for store in database.tables.values():
+                for index in store.functional_indexes:
+                    index.created_at = self.position
+            review_tables(database)
+        database.prune()
+
+    def _publish_rows(self, committed: Iterable[PreparedCommit]) -> None:
+        self._tables.publish(_node_local_writes(self._database, committed), self.position)
+
+
+def _node_local_writes(database: "EngineState", committed: Iterable[PreparedCommit]) -> Changes:
+    """What these commits have changed of LOCAL and DISTRIBUTED tables; they are not pending any more."""
+    by_store: dict[TableStore, dict[Key, Row | None]] = {}
+    for prepared in committed:
+        if prepared.is_open:
+            for store, writes in node_local_writes(database, prepared):
+                by_store.setdefault(store, {}).update(writes)
+            database.close_prepared(prepared)
+    return list(by_store.items())
+
+
+def _install_history(database: "EngineState", memory: list[tuple[int, int, int, list[Key]]]) -> None:
+    """Make the certification history of this node that of the snapshot."""
+    for store in database.tables.values():
+        store.touched = {}
+    database.certification = CertificationHistory(rules=database.certification.rules)
+    for position, origin, table_id, keys in memory:
+        store = database.tables_by_id[table_id]
+        if store.key_of is not None:  # the objects of the rows replace the decoded keys
+            keys = [key if (row := store.newest(key)) is None else store.key_of(row) for key in keys]
+        store.touched.update(dict.fromkeys(keys, (position, origin)))
+        database.certification.note(position, origin, store, keys)

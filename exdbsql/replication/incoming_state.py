@@ -1,0 +1,60 @@
+"""Reads a snapshot of the replicated state machine chunk by chunk, without changing the node's state.
+
+A node that prepares each chunk on arrival keeps answering its leader, however large the snapshot is. Its
+acknowledgements also limit the sender to its own speed.
+"""
+
+from collections.abc import Iterator
+from functools import partial
+
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.empty_stack import with_room
+from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
+from exdbsql.schema.base.decimal_context import in_own_context
+
+
+class IncomingState:
+    """The :class:`~exdbsql.cluster.core.spool.Spool` of a state machine. It gives one chunk, which refers to it.
+
+    Attributes:
+        records: the chunks before those of the engine: early data, commit IDs and tokens. Their size is bounded.
+        tables: the engine's part.
+    """
+
+    def __init__(self, engine: Engine) -> None:
+        self.records: list[bytes] = []
+        self.tables = SnapshotImport(engine)
+
+    @classmethod
+    def of(cls, engine: Engine, chunks: Iterator[bytes]) -> "IncomingState":
+        """Read all chunks of a snapshot, or return the state that they refer to."""
+        state = cls(engine)
+        for chunk in chunks:
+            if isinstance(chunk, _Reference):
+                return chunk.state
+            state.add(chunk)
+        return state
+
+    def add(self, chunk: bytes) -> None:
+        """Take the next chunk. Raises ProtocolError if it is invalid."""
+        if self.tables.has_begun or is_head(chunk):
+            self.tables.add(chunk)
+        else:
+            self.records.append(chunk)
+
+    @in_own_context
+    def append(self, chunk: bytes, /) -> None:
+        """Call `add` from any thread. The definitions may need a deep stack."""
+        if is_head(chunk):
+            with_room(partial(self.add, chunk))
+        else:
+            self.add(chunk)
+
+    def __iter__(self) -> Iterator[bytes]:
+        reference = _Reference()
+        reference.state = self
+        yield reference
+
+
+class _Reference(bytes):
+    state: IncomingState
