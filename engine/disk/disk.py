@@ -4,24 +4,39 @@ The working folder is scratch: it has no log, and no start reads it. A checkpoin
 recovery begins with `restore`. Whatever was written since is either in the write-ahead log or was never committed.
 """
 
+import atexit
 import os
 import shutil
+import sys
 import tempfile
 import weakref
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import count
 from pathlib import Path
 from typing import Final
 
 from exdbsql.engine.disk.errors import DiskError, disk_error
-from exdbsql.engine.disk.key_space import Claim, KeySpace, prefix_of
-from exdbsql.engine.disk.rocks import Cursor, Rocks
+from exdbsql.engine.disk.garbage import WORTH_BYTES, Usage
+from exdbsql.engine.disk.key_space import BATCH_KEYS, PREFIX_BYTES, Claim, KeySpace, prefix_of
+from exdbsql.engine.disk.rocks import Cursor, Rocks, buffer_bytes
+from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, list_files, restore_files
+from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.schema.base.locks import new_reentrant_lock
-from exdbsql.schema.sqlstate import IO_ERROR
+from exdbsql.schema.sqlstate import DISK_FULL, IO_ERROR
 
 DEFAULT_MEMORY: Final = 256 << 20
+
+_LAST_NUMBER: Final = 256**PREFIX_BYTES - 1
+_ROOM_TEST_BYTES: Final = 256 << 10
+_RESERVED_BUFFERS: Final = 3
+
+_WRITE_S: Final = 20e-6
+_KEY_S: Final = 5e-6
+_BYTE_S: Final = 1e-8
+"""The time to compute and make a write, and the time for each of its keys and bytes."""
 
 
 class Disk:
@@ -30,44 +45,68 @@ class Disk:
     Attributes:
         folder: the working folder, which is emptied on opening and removed on closing. None selects a temporary one.
         memory_bytes: for caches and write buffers. RocksDB gets half, and decoded rows get the rest.
+        work_s: estimates the time to repeat all writes so far.
+        is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
+        failure: why the contents cannot be used any more, or None.
     """
 
     def __init__(self, folder: Path | None = None, memory_bytes: int = DEFAULT_MEMORY) -> None:
         self.folder, self.memory_bytes = folder, memory_bytes
+        self.work_s = 0.0
+        self.is_committing: Callable[[], bool] = lambda: False
+        self.failure: DiskError | None = None
         self._lock = new_reentrant_lock()
         self._numbers = count(1)
         self._claims: dict[weakref.ref[Claim], int] = {}
         self._released: deque[weakref.ref[Claim]] = deque()
+        self._usage: dict[int, Usage] = {}
+        self._dropped: deque[Usage] = deque()
         self._cursors: weakref.WeakSet[Cursor] = weakref.WeakSet()
+        self._tickers = [Ticker("exdbsql-compaction", self.free_space)]
         self._remove: weakref.finalize[..., Disk] | None = None
+        self._close_at_exit = partial(_close, weakref.ref(self))
         self._rocks: Rocks | None = None
-        self._is_closed = False
+        self._files = Path()
+        self._process = 0
 
     @cached_property
     def rocks(self) -> Rocks:
         """The open database."""
         with self._lock:
-            return self._rocks or self._open(None)
+            if (failure := self.failure) is not None:
+                raise DiskError(failure.message, sqlstate=failure.sqlstate, hint=failure.hint)
+            return self._rocks or self._open()
 
     @property
     def is_open(self) -> bool:
         """Whether anything has used the disk."""
         return self._rocks is not None
 
-    def _open(self, saved: Path | None) -> Rocks:
-        if self._is_closed:
-            raise DiskError("could not access table files: the database is closed", sqlstate=IO_ERROR)
+    def _open(self, saved: Path = Path(), files: Files = (), is_reader: bool = False) -> Rocks:
+        if self._remove is not None:  # an earlier attempt has failed
+            self._remove()
         try:
             folder = self.folder or Path(tempfile.mkdtemp(prefix="exdbsql-"))
             shutil.rmtree(folder, ignore_errors=True)
             folder.mkdir(0o700)
-            self._remove = weakref.finalize(self, _remove, folder, os.getpid())
-            for file in saved.iterdir() if saved else ():
-                _link_or_copy(file, folder / file.name)
+            # RocksDB locks and cleans its path until the last cursor is freed, so each opening has a new one.
+            self._files, self._process = Path(tempfile.mkdtemp(prefix="", dir=folder.absolute())), os.getpid()
+            self._remove = weakref.finalize(self, _remove, self._files, self._process)
+            restore_files(saved, files, self._files, is_reader)
         except OSError as problem:
             raise disk_error(problem) from None
-        self._rocks = Rocks(folder, self.memory_bytes // 2)
+        self._rocks = Rocks(self._files, self.memory_bytes // 2, any(map(Path.is_symlink, self._files.iterdir())))
+        atexit.register(self._close_at_exit)  # no thread may be inside RocksDB when the interpreter ends
+        for ticker in self._tickers:
+            ticker.start()
         return self._rocks
+
+    def add_ticker(self, ticker: Ticker) -> None:
+        """Run a ticker while the disk is open."""
+        with self._lock:
+            self._tickers.append(ticker)
+            if self.is_open:
+                ticker.start()
 
     def temporary_folder(self) -> Path | None:
         """Return the place for anonymous temporary files, or None for the system's."""
@@ -85,8 +124,28 @@ class Disk:
         """Claim a key space of a restored copy, once."""
         claim = Claim()
         with self._lock:
+            self._usage.setdefault(number, _usage_of(number))
             self._claims[weakref.ref(claim, self._released.append)] = number
         return KeySpace(self, number, claim)
+
+    @property
+    def has_spaces(self) -> bool:
+        """Whether anything refers to a key space."""
+        with self._lock:
+            return len(self._claims) > len(self._released)
+
+    def write(self, number: int, pairs: list[tuple[bytes, bytes | None]]) -> None:
+        """Implement `KeySpace.write`."""
+        usage = self._usage[number]
+        if usage.unchecked_bytes >= _ROOM_TEST_BYTES and not self.is_committing():
+            self.require_room()
+            usage.unchecked_bytes = 0
+        size, deletions = self.rocks.write(usage.start, pairs)
+        usage.keys += len(pairs) - deletions
+        usage.deletions += deletions
+        usage.size += size
+        usage.unchecked_bytes += size
+        self.work_s += _WRITE_S + len(pairs) * _KEY_S + size * _BYTE_S
 
     def lasting_cursor(self, start: bytes, stop: bytes) -> Cursor:
         """Return a cursor that `close` closes."""
@@ -95,69 +154,154 @@ class Disk:
             self._cursors.add(cursor)
         return cursor
 
+    # Free space
+
+    def require_room(self, more_bytes: int = 0) -> None:
+        """Raise DiskError unless `more_bytes` can be written, beside a reserve for the commits that are logged already."""
+        self.rocks.write(b"", [])  # fails until RocksDB has recovered from an error of its threads
+        needed = more_bytes + _RESERVED_BUFFERS * max(buffer_bytes(self.memory_bytes // 2), _ROOM_TEST_BYTES)
+        try:
+            free = shutil.disk_usage(self._files).free
+        except OSError as problem:
+            raise disk_error(problem) from None
+        if free < needed:
+            raise DiskError(
+                f"could not write table files in {self._files.parent}: No space left on device",
+                sqlstate=DISK_FULL,
+                detail=f"The file system has {free >> 10} kB free, and {needed >> 10} kB are required.",
+                hint="Free disk space, or drop or truncate a table.",
+            )
+
     def delete_released(self) -> None:
-        """Delete the key spaces that nothing refers to any more."""
-        with self._lock:
+        """Delete the key spaces that nothing refers to any more. After an error, the next call continues."""
+        with self._lock, suppress(DiskError):
             while self._released:
-                number = self._claims.pop(self._released.popleft())
-                self._delete(number, number + 1)
+                if (usage := self._usage.get(number := self._claims.get(self._released[0], 0))) and usage.size:
+                    self._delete(number, number + 1, usage.size)
+                self._usage.pop(self._claims.pop(self._released.popleft(), 0), None)
 
     def drop_unclaimed(self) -> None:
         """Delete the key spaces of a restored copy that `space` has not claimed."""
         with self._lock:
             first = 1
+            self._usage = {number: self._usage[number] for number in self._claims.values()}
             for number in [*sorted(self._claims.values()), next(self._numbers)]:
-                self._delete(first, number)
+                if first < number and self.is_open:
+                    self._delete_if_filled(first, number)
                 first = number + 1
 
-    def _delete(self, first: int, end: int) -> None:
-        start, stop, rocks = prefix_of(first), prefix_of(end), self._rocks
-        if rocks is not None and first < end and rocks.cursor(start, stop).read(start, stop, False, 1, 0)[0]:
-            rocks.delete_range(start, stop)
+    def _delete_if_filled(self, first: int, end: int) -> None:
+        start, stop = prefix_of(first), prefix_of(end)
+        with suppress(DiskError):  # a damaged block of a neighbour must not prevent the start
+            if not self.rocks.cursor(start, stop).read(start, stop, False, 1, 0)[0]:
+                return
+        self._delete(first, end, sys.maxsize)
+
+    def _delete(self, first: int, end: int, size: int) -> None:
+        self.rocks.delete_range(prefix_of(first), prefix_of(end))
+        if size >= WORTH_BYTES:
+            self._dropped.append(Usage(prefix_of(first), prefix_of(end), size=size, is_dropped=True))
+
+    def free_space(self) -> bool:
+        """Compact the ranges that have much deleted data. Return False, as the method of a `Ticker`."""
+        self.delete_released()
+        with self._lock:
+            ranges = [
+                *self._dropped,
+                *(one for one in self._usage.values() if one.deletions and one.size >= WORTH_BYTES),
+            ]
+            self._dropped.clear()
+        with suppress(DiskError):  # the next write reports it
+            files = self.rocks.files() if ranges else []
+            for usage in ranges:
+                if usage.is_worth_compacting(files):
+                    usage.deletions = 0
+                    self.rocks.compact(usage.start, usage.stop)
+        return False
 
     # Copies
 
-    def save(self, folder: Path) -> None:
+    def flush(self) -> None:
+        """Write the buffers to files, which shortens the next `save`."""
+        if self.is_open:
+            self.rocks.flush()
+
+    def save(self, folder: Path) -> Inventory:
         """Create a folder with a synced copy of all key spaces."""
         self.delete_released()
-        self.rocks.write(prefix_of(0), [(b"", prefix_of(next(self._numbers)))])
         self.rocks.save(folder)
+        with self._lock:
+            usage = [(number, one.keys, one.size, one.deletions) for number, one in self._usage.items()]
+        try:
+            folder.chmod(0o700)
+            return Inventory(next(self._numbers), usage, list_files(folder))
+        except OSError as problem:
+            raise disk_error(problem) from None
 
-    def restore(self, folder: Path) -> None:
-        """Open an unused disk with the contents of a saved copy, which stays unchanged."""
+    def restore(self, folder: Path, inventory: Inventory, *, is_reader: bool = False) -> None:
+        """Open an unused disk with the contents of a saved copy, which stays unchanged.
+
+        A reader does not own the copy, which another process may delete at any time.
+        """
         with self._lock:
             assert self._rocks is None, "the disk is in use"
-            self._numbers = count(int.from_bytes(self._open(folder).get(prefix_of(0))))
-            # Another thread may have made further spaces while the copy was saved.
-            self._delete(next(self._numbers), 256 ** len(prefix_of(0)) - 1)
+            self._numbers = count(inventory.next_space)
+            self._usage = {figures[0]: _usage_of(*figures) for figures in inventory.usage}
+            self._open(folder, inventory.files, is_reader)
+
+    def obsolete_bytes(self, inventory: Inventory) -> int:
+        """Return the size of the table files that only a saved copy still needs."""
+        current = {file.name for file in self.rocks.files()}
+        return sum(size for name, size, _ in inventory.files if name.endswith(TABLE_FILE) and name not in current)
+
+    def verify(self) -> None:
+        """Read all keys and values, which checks their checksums."""
+        start, stop = prefix_of(0), prefix_of(_LAST_NUMBER)
+        cursor = self.rocks.cursor(start, stop)
+        while keys := cursor.read(start, stop, False, BATCH_KEYS, 0)[0]:
+            start = keys[-1] + b"\0"
 
     def file_bytes(self) -> int:
         """Return the size of the current table files."""
         return 0 if self._rocks is None else self._rocks.figure("live-sst-files-size")
 
-    def close(self) -> None:
-        """Close and remove the working folder. Closing twice is allowed."""
+    # The end
+
+    def fail(self, failure: DiskError) -> None:
+        """Refuse all further use. Frozen key spaces stay readable."""
         with self._lock:
-            self._is_closed = True
+            self.failure = self.failure or failure
             vars(self).pop("rocks", None)
+
+    def close(self) -> None:
+        """Close and remove the working folder. Closing twice is allowed, and has no effect in a forked child."""
+        if self._process not in (0, os.getpid()):
+            return
+        self.fail(DiskError("could not access table files: the database is closed", sqlstate=IO_ERROR))
+        atexit.unregister(self._close_at_exit)
+        with self._lock:
+            rocks, self._rocks = self._rocks, None
             for cursor in list(self._cursors):
                 cursor.close()
-            if self._rocks is not None:
-                self._rocks.stop()
-            self._rocks = None
-            if self._remove is not None:
-                self._remove()
+        if rocks is not None:
+            rocks.stop()  # also ends a compaction of the ticker
+        for ticker in self._tickers:
+            ticker.stop()
+        if self._remove is not None:
+            self._remove()
 
 
-def _link_or_copy(source: Path, target: Path) -> None:
-    """RocksDB never changes a table file, so copies can share it."""
-    if source.suffix == ".sst":
-        with suppress(OSError):  # a file system without hard links, or another one
-            return os.link(source, target)
-    shutil.copyfile(source, target)
-    return None
+def _usage_of(number: int, keys: int = 0, size: int = 0, deletions: int = 0) -> Usage:
+    return Usage(prefix_of(number), prefix_of(number + 1), keys, size, deletions)
 
 
-def _remove(folder: Path, process: int) -> None:
+def _close(reference: "weakref.ref[Disk]") -> None:
+    if (disk := reference()) is not None:
+        disk.close()
+
+
+def _remove(files: Path, process: int) -> None:
     if process == os.getpid():  # not in a forked child
-        shutil.rmtree(folder, ignore_errors=True)
+        shutil.rmtree(files, ignore_errors=True)
+        with suppress(OSError):  # the database has been opened again
+            files.parent.rmdir()

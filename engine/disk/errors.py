@@ -16,6 +16,11 @@ def disk_error(problem: Exception) -> Exception:
     if "No space left" in text or "quota exceeded" in text:
         return DiskError(f"could not write table files: {text}", sqlstate=sqlstate.DISK_FULL, hint="Free disk space.")
     if text.startswith("Corruption") or "No such file" in text:
-        hint = "Restore a backup, or start the node with an empty data directory to copy the rows from other nodes."
-        return DiskError(f"a table file is damaged: {text}", sqlstate=sqlstate.DATA_CORRUPTED, hint=hint)
+        return damaged(text)
     return DiskError(f"could not access table files: {text}", sqlstate=sqlstate.IO_ERROR)
+
+
+def damaged(what: str) -> DiskError:
+    """Return the error for a damaged or missing file, which `what` names."""
+    hint = "Restore a backup, or start the node with an empty data directory to copy the rows from other nodes."
+    return DiskError(f"a table file is damaged: {what}", sqlstate=sqlstate.DATA_CORRUPTED, hint=hint)

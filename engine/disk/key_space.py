@@ -87,7 +87,7 @@ class KeySpace:
         assert self._frozen is None, "a frozen key space takes no writes"
         rest = iter(pairs)
         while some := list(islice(rest, _WRITTEN_AT_ONCE)):
-            self.disk.rocks.write(self._prefix, some)
+            self.disk.write(self.number, some)
 
     def pinned(self) -> "KeySpace":
         """Return a frozen handle of the present state."""

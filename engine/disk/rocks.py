@@ -6,11 +6,12 @@
 """
 
 from pathlib import Path
-from time import sleep
-from typing import Any, Final
+from time import monotonic, sleep
+from typing import Any, Final, NamedTuple
 
 import rocksdict
 
+from exdbsql.engine.disk import forks
 from exdbsql.engine.disk.errors import disk_error
 from exdbsql.schema.base.locks import new_lock
 
@@ -22,6 +23,23 @@ _FILE_BYTES: Final = 32 << 20
 _OPEN_FILES: Final = 400
 _BLOOM_BITS: Final = 10
 _DELAY_S: Final = 0.002
+_LONGEST_DELAY_S: Final = 60.0
+"""Applies only after a failed compaction, when the delay may never end."""
+
+
+class TableFile(NamedTuple):
+    """A current table file. `values` counts its entries other than deletions, or is None if not yet known."""
+
+    name: str
+    size: int
+    first_key: bytes
+    last_key: bytes
+    values: int | None
+
+
+def buffer_bytes(memory_bytes: int) -> int:
+    """Return the size of each of the two write buffers."""
+    return min(memory_bytes // 4, _FILE_BYTES)
 
 
 def _options(memory_bytes: int) -> rocksdict.Options:
@@ -37,7 +55,7 @@ def _options(memory_bytes: int) -> rocksdict.Options:
     options = rocksdict.Options(raw_mode=True)
     options.set_block_based_table_factory(table)
     options.set_compression_type(rocksdict.DBCompressionType.lz4())
-    options.set_write_buffer_size(min(memory_bytes // 4, _FILE_BYTES))
+    options.set_write_buffer_size(buffer_bytes(memory_bytes))
     options.set_max_write_buffer_number(2)
     options.set_target_file_size_base(_FILE_BYTES)
     options.set_max_open_files(_OPEN_FILES)
@@ -101,8 +119,16 @@ class Cursor:
 class Rocks:
     """An open RocksDB database without a log of its own. Thread-safe."""
 
-    def __init__(self, folder: Path, memory_bytes: int) -> None:
-        self._database: Any = _call(rocksdict.Rdict, str(folder), _options(memory_bytes))
+    is_running = False
+
+    def __init__(self, folder: Path, memory_bytes: int, keeps_files_open: bool = False) -> None:
+        forks.register(self)
+        options = _options(memory_bytes)
+        if keeps_files_open:
+            options.set_max_open_files(-1)
+        self._database: Any = _call(rocksdict.Rdict, str(folder), options)
+        self.is_running = True
+        self._delayed_since = 0.0
         self._writing: Any = rocksdict.WriteOptions()
         self._writing.disable_wal = self._writing.no_slowdown = True
 
@@ -117,18 +143,20 @@ class Rocks:
         """Return a cursor for a range."""
         return Cursor(self._database, start, stop)
 
-    def write(self, prefix: bytes, pairs: list[tuple[bytes, bytes | None]]) -> None:
-        """Store or delete keys under a prefix."""
+    def write(self, prefix: bytes, pairs: list[tuple[bytes, bytes | None]]) -> tuple[int, int]:
+        """Store or delete keys under a prefix. Return the bytes written and the number of deletions."""
         while True:
             batch = rocksdict.WriteBatch(True)
-            put = batch.put
+            put, deletions = batch.put, 0
             for key, value in pairs:
                 if value is None:
                     batch.delete(prefix + key)
+                    deletions += 1
                 else:
                     put(prefix + key, value)
+            size = batch.size_in_bytes()
             if self._accepts(batch):
-                return
+                return size, deletions
 
     def delete_range(self, start: bytes, stop: bytes) -> None:
         """Delete a range. `compact` frees its space."""
@@ -145,13 +173,19 @@ class Rocks:
         except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
             if "Write stall" not in str(problem):
                 raise disk_error(problem) from None
+            self._delayed_since = self._delayed_since or monotonic()
+            if monotonic() > self._delayed_since + _LONGEST_DELAY_S and self.figure("background-errors"):
+                raise disk_error(OSError("their compaction has failed; the disk may be full")) from None
             sleep(_DELAY_S)
             return False
+        self._delayed_since = 0.0
         return True
 
     def compact(self, start: bytes, stop: bytes) -> None:
         """Rewrite the files of a range without their deleted keys."""
-        _call(self._database.compact_range, start, stop)
+        options = rocksdict.CompactOptions()
+        options.set_exclusive_manual_compaction(False)
+        _call(self._database.compact_range, start, stop, options)
 
     def flush(self) -> None:
         """Write the buffers to files."""
@@ -162,6 +196,13 @@ class Rocks:
         self.flush()  # Unlike the next call, this one releases the GIL.
         _call(rocksdict.Checkpoint(self._database).create_checkpoint, str(folder))
 
+    def files(self) -> list[TableFile]:
+        """Return the current table files."""
+        return [
+            TableFile(Path(f["name"]).name, f["size"], f["start_key"], f["end_key"], _values(f))
+            for f in _call(self._database.live_files)
+        ]
+
     def figure(self, name: str) -> int:
         """Return one of RocksDB's integer properties."""
         return _call(self._database.property_int_value, f"rocksdb.{name}") or 0
@@ -169,6 +210,11 @@ class Rocks:
     def stop(self) -> None:
         """End the background work. The files close with the last reference to this object and its cursors."""
         self._database.cancel_all_background(True)
+        self.is_running = False
+
+
+def _values(file: dict[str, int]) -> int | None:
+    return file["num_entries"] - file["num_deletions"] if file["num_entries"] else None
 
 
 def _call(function: Any, *arguments: object) -> Any:

@@ -4,8 +4,10 @@
 
     lock                          held by the process that has the database open
     000000000007.checkpoint       the complete state at the start of segment 7
+    000000000007.tables/          the files of tables on disk, if that checkpoint refers to any
     000000000007.wal              later changes
     000000000008.wal
+    working.tables/               the current files of tables on disk; recovery never reads them
 
 Rules:
 
@@ -20,7 +22,7 @@ Rules:
    then truncates the unsynced part and rejects writes until it is reopened. It also rejects writes if its file was
    deleted.
 4. A checkpoint becomes valid when it is renamed, after it is complete and synced. Only then are older files deleted. An
-   unfinished checkpoint is deleted if the log needs its space.
+   unfinished checkpoint is deleted if the log needs its space. Its table files are valid and deleted with it.
 5. A killed process leaves data and file names that were never synced. Recovery syncs both before it relies on them.
 
 :mod:`exdbsql.engine.log.redo` defines the contents of the records.
@@ -31,6 +33,7 @@ import errno
 import logging
 import os
 import re
+import shutil
 import sys
 import zlib
 from collections.abc import Callable, Generator, Iterator
@@ -52,6 +55,8 @@ FORMAT: Final = 1
 """In the header of each file: what its records are."""
 NODE_FORMAT: Final = 3
 """The same of a node of a cluster, which has other records (:mod:`exdbsql.replication.node_storage`); they were of formats 1 and 2 formerly."""
+_WITH_TABLE_FILES: Final = {FORMAT: 4, NODE_FORMAT: 5}
+"""The format of a checkpoint that has table files. Its first record is their inventory."""
 REFUSED_WRITE_S: Final = 10.0
 """How long a refused write counts as a failure. It expires, because a database that is not ready gets no writes."""
 _HEADER: Final = Struct(">8sI")
@@ -67,6 +72,8 @@ _CHECKPOINT_SYNC_BYTES: Final = 8 << 20
 _SEGMENT: Final = ".wal"
 _CHECKPOINT: Final = ".checkpoint"
 _UNFINISHED: Final = ".new"
+_TABLES: Final = ".tables"
+WORKING_TABLES: Final = "working.tables"
 RESTORING: Final = "restore-in-progress"
 """A directory with a file of this name is incomplete."""
 _NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT)
@@ -104,6 +111,7 @@ class WriteAheadLog:
         end: the total bytes appended since the log was opened.
         size: the bytes in the segments that recovery would read.
         checkpoint_size: the bytes in the newest checkpoint.
+        table_files: the folder and the inventory of that checkpoint, or None. Its first record must have been read.
     """
 
     def __init__(self, folder: Path, format_version: int = FORMAT, *, is_restoring: bool = False) -> None:
@@ -120,6 +128,7 @@ class WriteAheadLog:
         self.folder = folder
         self.format_version = format_version
         self.size = self.checkpoint_size = 0
+        self.table_files: tuple[Path, bytes] | None = None
         self._number = self._number_read = 0
         if not is_restoring:
             refuse_unfinished_restore(folder)
@@ -142,9 +151,17 @@ class WriteAheadLog:
             self._lock = lock_file.lock(folder)
             for unfinished in folder.glob(f"*{_UNFINISHED}"):
                 unfinished.unlink()
+            shutil.rmtree(folder / WORKING_TABLES, ignore_errors=True)
         except OSError as problem:
             self.close_files()
             raise _unusable(folder, problem) from problem
+
+    def _remove_unused_tables(self) -> None:
+        """Delete the folders of table files that belong to no checkpoint."""
+        for path in self.folder.iterdir():
+            is_ours = re.fullmatch(r"\d{12}\.tables(\.tmp)?", path.name)
+            if is_ours and not path.with_suffix(_CHECKPOINT).exists():
+                shutil.rmtree(path, ignore_errors=True)
 
     # ---- what a start reads ----
 
@@ -176,10 +193,15 @@ class WriteAheadLog:
         self._number = self._number_read = numbers[-1]
         path = self._path(self._number, _CHECKPOINT)
         self.checkpoint_size = path.stat().st_size
-        for record, end in _records(path, self.format_version):
+        found = _format_of(path)
+        is_inventory = found == _WITH_TABLE_FILES.get(self.format_version)
+        for record, end in _records(path, found if is_inventory else self.format_version):
             if record is None:
                 raise self._damaged(path, f"the record at byte {end} is corrupt")
-            yield record
+            if is_inventory:
+                self.table_files, is_inventory = (path.with_suffix(_TABLES), record), False
+            else:
+                yield record
 
     def _read_segments(self) -> Generator[bytes, None, int]:
         """Yield the records after the checkpoint, and return the number of the last segment."""
@@ -473,6 +495,7 @@ class WriteAheadLog:
             for former in self._numbers(suffix):
                 if former < number:
                     self._path(former, suffix).unlink(missing_ok=True)
+        self._remove_unused_tables()
 
 
 class LogReader(WriteAheadLog):
@@ -490,9 +513,8 @@ class LogReader(WriteAheadLog):
         self._done = 0
         self.warnings: list[str] = []
         self.checkpoint_path = self._newest_checkpoint()
-        with contextlib.suppress(OSError), self.checkpoint_path.open("rb") as file:
-            if file.read(_HEADER.size) == _HEADER.pack(MAGIC, NODE_FORMAT):
-                self.format_version = NODE_FORMAT
+        if _format_of(self.checkpoint_path) in (NODE_FORMAT, _WITH_TABLE_FILES[NODE_FORMAT]):
+            self.format_version = NODE_FORMAT
 
     @property
     def is_superseded(self) -> bool:
@@ -539,6 +561,7 @@ class CheckpointFile:
         self._number = number
         self._path = owner._path(number, _CHECKPOINT)
         self._aside = self._path.with_suffix(_CHECKPOINT + _UNFINISHED)
+        self.table_files: tuple[Path, bytes] | None = None
         self._unsynced = 0
         self._using = new_lock()
         self._header = _HEADER.pack(MAGIC, owner.format_version)
@@ -557,6 +580,13 @@ class CheckpointFile:
         written = self._file.write(data)
         while written < len(data):
             written += self._file.write(memoryview(data)[written:])
+
+    def add_table_files(self, save: Callable[[Path], bytes]) -> None:
+        """Before the first record, let `save` create a synced folder and return its inventory."""
+        folder = self._path.with_suffix(_TABLES)
+        self.table_files = folder, save(folder)
+        self._header = _HEADER.pack(MAGIC, _WITH_TABLE_FILES[self._owner.format_version])
+        self.write(self.table_files[1])
 
     def write(self, record: bytes) -> None:
         """Append a record.
@@ -585,7 +615,10 @@ class CheckpointFile:
                 self._write(b"")
                 sync_file(self._file.fileno())
                 self._file.close()
+                if self.table_files is not None:
+                    sync_folder(self._path.parent)  # the name of the folder must be durable first
                 self._aside.rename(self._path)
+            self._owner.table_files = self.table_files
             sync_folder(self._path.parent)
             self._owner.forget_before(self._number)
         except OSError as problem:
@@ -596,6 +629,7 @@ class CheckpointFile:
         with self._using, contextlib.suppress(OSError):
             self._file.close()
             self._aside.unlink()
+            shutil.rmtree(self._path.with_suffix(_TABLES), ignore_errors=True)
             return True
         return False
 
@@ -612,7 +646,7 @@ def refuse_unfinished_restore(folder: Path) -> None:
 
 def is_free(folder: Path) -> bool:
     """Whether a directory is empty or holds a database, possibly a partly initialized one."""
-    names = {path.name for path in folder.iterdir()} - {lock_file.LOCK_FILE, "lost+found", RESTORING}
+    names = {path.name for path in folder.iterdir()} - {lock_file.LOCK_FILE, "lost+found", RESTORING, WORKING_TABLES}
     return not names or any(re.fullmatch(r"\d+\.(wal|checkpoint)(\.new)?", name) for name in names)
 
 
@@ -645,6 +679,13 @@ def _unusable(folder: Path, problem: OSError) -> OperationalError:
     """The folder cannot be had: what stands in the way, which may be one above it."""
     hint = f"The data directory {folder} must be a directory that this process can read and write."
     return io_error(Path(problem.filename or folder), problem, hint)
+
+
+def _format_of(path: Path) -> int:
+    """The format in a file's header, or 0."""
+    with contextlib.suppress(OSError), path.open("rb") as file:
+        return int.from_bytes(file.read(_HEADER.size)[len(MAGIC) :])
+    return 0
 
 
 def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:

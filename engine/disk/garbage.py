@@ -1,0 +1,45 @@
+"""Finds the key ranges whose compaction would free much space.
+
+RocksDB compacts files as new data arrives. Deleted data would thus keep its space while little is written.
+"""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from exdbsql.engine.disk.rocks import TableFile
+
+WORTH_BYTES: Final = 1 << 20
+"""Less garbage in a range is left to RocksDB."""
+
+_DELETED_SHARE: Final = 0.2
+_REWRITTEN_PER_FREED: Final = 100
+
+
+@dataclass(slots=True)
+class Usage:
+    """What has been written to a range of keys.
+
+    Attributes:
+        keys, size: upper bounds of its values and their bytes.
+        deletions: the keys that were deleted since its last compaction.
+        is_dropped: the whole range has been deleted.
+        unchecked_bytes: written since the last test for free space.
+    """
+
+    start: bytes
+    stop: bytes
+    keys: int = 0
+    size: int = 0
+    deletions: int = 0
+    is_dropped: bool = False
+    unchecked_bytes: int = 0
+
+    def is_worth_compacting(self, files: Sequence[TableFile]) -> bool:
+        """Whether the garbage justifies a rewrite of the files that overlap the range."""
+        files = [file for file in files if file.first_key < self.stop and file.last_key >= self.start]
+        file_bytes = sum(file.size for file in files)
+        values = sum(self.keys if file.values is None else file.values for file in files)
+        share = 1 if self.is_dropped else min(1, self.deletions / max(1, min(self.keys, values)))
+        garbage = share * min(self.size, file_bytes)
+        return share >= _DELETED_SHARE and garbage >= max(WORTH_BYTES, file_bytes / _REWRITTEN_PER_FREED)

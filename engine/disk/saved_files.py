@@ -1,0 +1,67 @@
+"""The files of a saved copy of the disk, and their inventory.
+
+RocksDB checks each block of a table file when it reads it. It would accept a shortened manifest, however, and open an
+earlier state. The inventory therefore has the size of every file, and the checksum of all but the table files.
+"""
+
+import os
+import shutil
+import zlib
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from exdbsql.engine.disk.errors import damaged
+
+Files = Sequence[tuple[str, int, int]]
+"""The name, size and checksum of each file."""
+
+TABLE_FILE: Final = ".sst"
+
+
+class Inventory(NamedTuple):
+    """Describes a saved copy.
+
+    Attributes:
+        next_space: a number above those of its key spaces.
+        usage: the number, keys, size and deletions of each key space (:class:`.garbage.Usage`).
+    """
+
+    next_space: int
+    usage: Sequence[tuple[int, int, int, int]]
+    files: Files
+
+
+def list_files(folder: Path) -> Files:
+    """List the files that a restore needs."""
+    files = [*folder.glob(f"*{TABLE_FILE}"), *folder.glob("MANIFEST-*"), folder / "CURRENT"]
+    return [(file.name, file.stat().st_size, _checksum(file)) for file in sorted(files)]
+
+
+def restore_files(saved: Path, files: Files, target: Path, is_reader: bool) -> None:
+    """Check a saved copy, and give its files to a working folder. RocksDB never changes a table file, so both share it."""
+    for name, size, checksum in files:
+        file = saved / name
+        if not file.exists():
+            raise damaged(f"{file} is missing")
+        if (found := file.stat().st_size) != size:
+            raise damaged(f"{file} has {found} bytes instead of {size}")
+        if _checksum(file) != checksum:
+            raise damaged(f"{file} has a wrong checksum")
+        if file.suffix != TABLE_FILE or not _link(file, target / file.name, is_reader):
+            shutil.copyfile(file, target / file.name)
+
+
+def _link(source: Path, target: Path, is_reader: bool) -> bool:
+    """Return False if the file system has no links. The folder of a reader may be on another file system."""
+    for link in (os.link, os.symlink) if is_reader else (os.link,):
+        try:
+            link(source.absolute(), target)
+        except OSError:
+            continue
+        return True
+    return False
+
+
+def _checksum(file: Path) -> int:
+    return 0 if file.suffix == TABLE_FILE else zlib.crc32(file.read_bytes())
