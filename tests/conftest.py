@@ -11,6 +11,7 @@ import pytest
 from hypothesis import settings
 
 import exdbsql  # noqa: F401 - before the folder of that name beside this file can be taken for it
+from exdbsql.engine.placement import settings as storage_settings
 
 HERE = Path(__file__).parent
 # Behind the package, which tests/exdbsql must not hide. examples/ is no package either: the tests use its modules as a reader would.
@@ -35,6 +36,14 @@ loopback.PORTS = loopback.PORTS[WORKER * len(loopback.PORTS) // WORKERS :][: len
 settings.register_profile("reproducible", derandomize=True, deadline=None)
 settings.register_profile("soak", derandomize=False, deadline=None, max_examples=1000, database=None, print_blob=True)
 settings.load_profile("reproducible")  # --hypothesis-profile on the command line comes later
+
+if IS_ON_DISK := os.environ.get("EXDBSQL_TEST_STORAGE") == "disk":
+    storage_settings.DEFAULT = storage_settings.StorageSettings("disk", cache=1 << 20)
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    if IS_ON_DISK and item.get_closest_marker("memory_store"):
+        pytest.skip("it tests the store in memory")
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -16,6 +16,7 @@ from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore, footprint_of, shape_of
+from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
@@ -67,6 +68,7 @@ class SchemaOwner(Protocol):
     origin: int
     in_cluster: bool
     records_layouts: bool
+    placement: Placement
     certification: CertificationHistory
     on_database_removed: Callable[[str], None]
     on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None]
@@ -209,6 +211,7 @@ def install_schema_change(
     kept = footprint_of(filter(None, map(schema_change.stores.get, schema_change.touched)))
     database.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})
     database.certification.forget_tables(schema_change.dropped, schema_change.added)
+    database.placement.place(filter(None, map(schema_change.stores.get, schema_change.touched)))
 
 
 def finish_definitions(database: SchemaOwner, schema_change: SchemaChange) -> None:

@@ -35,15 +35,24 @@ def estimate_value(store: "TableStore", index: Index, value: Any, overlay: Overl
         return 1
     bucket = index._buckets.get(value)
     count = len(bucket) if type(bucket) is dict else 0 if bucket is None else 1
-    if overlay is not None and (own := overlay.entries(index).buckets.get(value)) is not None:
-        count += count_keys([own])
-    return count
+    return count if overlay is None else count + own_with_value(overlay, index, value)
+
+
+def own_with_value(overlay: Overlay, index: Index, value: Any) -> int:
+    """Count the rows of a write buffer that have a value."""
+    own = overlay.entries(index).buckets.get(value)
+    return 0 if own is None else count_keys([own])
+
+
+def own_in_range(overlay: Overlay, index: Index, start: Bound, stop: Bound) -> int:
+    """Estimate the rows of a write buffer between two bounds."""
+    return _in_range(overlay._entries(index, True), start, stop, True)
 
 
 def estimate_range(store: "TableStore", index: Index, start: Bound, stop: Bound, overlay: Overlay | None = None) -> int:
     """See `Storage.estimate_range`."""
     count = _in_range(index._entries, start, stop, index._has_duplicates())
-    return count if overlay is None else count + _in_range(overlay._entries(index, True), start, stop, True)
+    return count if overlay is None else count + own_in_range(overlay, index, start, stop)
 
 
 def _in_range(entries: ColumnEntries | GroupedEntries, start: Bound, stop: Bound, has_duplicates: bool) -> int:

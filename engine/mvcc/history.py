@@ -25,7 +25,7 @@ def serves(store: "TableStore", snapshot: int, commit_lock: AbstractContextManag
             break
         chains = chains_after_deletion(old, version)
         try:
-            gone = [gone_from(index, _preimages(chains), version) for index in indexes]
+            gone = [gone_from(index, preimages(chains), version) for index in indexes]
         except DataError:  # The index is newer than the rows.
             return False
         with commit_lock:
@@ -55,7 +55,8 @@ def chains_after_deletion(store: "TableStore", version: int) -> dict[Key, Chain]
     return chains | {key: longer(chain, version, rows) for key, chain in store._chains.items()}
 
 
-def _preimages(chains: dict[Key, Chain]) -> Iterator[tuple[Key, Row]]:
+def preimages(chains: dict[Key, Chain]) -> Iterator[tuple[Key, Row]]:
+    """Iterate over all old rows of some chains, with their keys."""
     for key, chain in chains.items():
         link: Chain | None = chain
         while link is not None:

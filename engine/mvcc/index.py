@@ -96,6 +96,7 @@ class Index:
         is_computed: whether its values are more than the values of columns (:mod:`exdbsql.engine.mvcc.computed_index`).
         is_inverted: whether it has postings instead of buckets (:mod:`exdbsql.engine.mvcc.inverted_index`).
         nulls_equal: whether NULL is a value like any other for uniqueness.
+        bucket_of: `_buckets.get` for generated code. A store on disk replaces it.
         _entries, _buckets, _sorted_part, _gone: see the module.
     """
 
@@ -105,6 +106,7 @@ class Index:
         "_entries",
         "_gone",
         "_sorted_part",
+        "bucket_of",
         "columns",
         "definition",
         "disposal",
@@ -200,6 +202,8 @@ class Index:
         self._entries = entries
         self._buckets: Mapping[Any, Any] = entries.buckets
         self._sorted_part: SortedBlocks | GroupedEntries = entries.ordered
+        if not self.store.is_on_disk:
+            self.bucket_of: Callable[..., Any] = self._buckets.get
 
     def share_entries(self, former: "Index") -> None:
         """Use the entries of an index of another definition, which has the same value for each key."""

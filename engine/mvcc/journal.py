@@ -38,6 +38,13 @@ class Journals:
         self._references = [*(one for one in self._references if one() is not None), weakref.ref(journal)]
         return journal
 
+    def abandon(self) -> None:
+        """End all journals, so that their builds count as lost."""
+        for reference in self._references:
+            if (journal := reference()) is not None:
+                journal.rows = {}
+        self._references = []
+
     def note(self, keys: Iterable[Key]) -> None:
         """Record keys before their rows change. `keys` must be iterable repeatedly."""
         for reference in self._references:

@@ -85,10 +85,10 @@ def read_short(
                 elif len(found) < limit:
                     found += map(rows.get, bucket if len(bucket) < limit else islice(bucket, limit))
     except (KeyError, RuntimeError, TypeError):
-        if store.changed_at <= snapshot:
+        if store.changed_at <= snapshot and not store.is_on_disk:
             raise
         return None  # a concurrent commit deleted a row, resized a bucket or moved a row out of the index
-    if store.changed_at > snapshot:
+    if store.changed_at > snapshot or store.is_on_disk:
         return None
     return found if len(found) <= limit else found[:limit]
 
@@ -141,7 +141,7 @@ def seek_short(store: "TableStore", index: Index, value: Any, limit: int, snapsh
             found = [*map(store._rows.get, islice(bucket, limit))]
     except RuntimeError:  # a concurrent commit resized the bucket
         return None
-    return None if store.changed_at > snapshot else found
+    return None if store.changed_at > snapshot or store.is_on_disk else found
 
 
 def count_short(
@@ -160,7 +160,7 @@ def count_short(
         count = count_keys(index._buckets_between(start, stop))
     else:
         count = index._sorted_part.count(start, stop)
-    return None if store.changed_at > snapshot else count
+    return None if store.changed_at > snapshot or store.is_on_disk else count
 
 
 def _with_writes(

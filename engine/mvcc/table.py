@@ -22,7 +22,7 @@ from dataclasses import replace
 from itertools import compress, islice, repeat
 from operator import is_not, itemgetter, not_
 from sys import getsizeof
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from exdbsql.engine.mvcc import (
     estimates,
@@ -95,6 +95,9 @@ class TableStore(Shortcuts, Storage):
         _rows: newest committed rows by key. Read it with atomic calls only. After ALTER TABLE, another mapping stands
             for the dict for a while (:mod:`exdbsql.engine.mvcc.converting_rows`).
         _predecessor: the store that had the rows before they were all removed (:mod:`exdbsql.engine.mvcc.history`).
+        _contents: its data on disk, or None (:mod:`exdbsql.engine.mvcc.disk`).
+        _moved_at: the version of a move between memory and disk, until its old place is freed.
+        _borrowers: the stores that read its index entries (:mod:`exdbsql.engine.mvcc.borrowed_store`).
         inheritance: the result of `inherit`, until the schema change is installed.
         _scans: lists that scans have made (:mod:`exdbsql.engine.mvcc.scan_cache`), or None.
         _scan_changes: what commits have changed since, all of it after the version `_changes_from`.
@@ -129,13 +132,17 @@ class TableStore(Shortcuts, Storage):
     """
 
     __slots__ = (
+        "__weakref__",
+        "_borrowers",
         "_chains",
         "_changes_from",
+        "_contents",
         "_credit",
         "_deep",
         "_disposal",
         "_has_gone",
         "_journals",
+        "_moved_at",
         "_predecessor",
         "_recent",
         "_rows",
@@ -175,6 +182,8 @@ class TableStore(Shortcuts, Storage):
         "unique_indexes",
     )
 
+    is_on_disk: ClassVar[bool] = False
+
     def __init__(self, definition: Table, version: int, *, sized: bool = False) -> None:
         self.definition = definition
         self.name = definition.name
@@ -194,6 +203,9 @@ class TableStore(Shortcuts, Storage):
         self.apply = compile_and_apply
         self._credit = 0
         self._has_gone = False
+        self._contents: Any = None
+        self._moved_at: int | None = None
+        self._borrowers: weakref.WeakSet[TableStore] = weakref.WeakSet()
         self._swept_floor = -1
         self._predecessor: TableStore | None = None
         self.inheritance: Inheritance | None = None
@@ -224,7 +236,7 @@ class TableStore(Shortcuts, Storage):
         self.costly_indexes: tuple[ComputedIndex, ...] = ()
 
     def __repr__(self) -> str:
-        return f"<table {self.name} ({self.kind.value}), {len(self._rows)} rows, changed at {self.changed_at}>"
+        return f"<table {self.name} ({self.kind.value}), {self.count()} rows, changed at {self.changed_at}>"
 
     @property
     def is_committed(self) -> bool:
@@ -259,12 +271,11 @@ class TableStore(Shortcuts, Storage):
         return row_at(key, self._chains.get(key), row, snapshot) if key in self._chains else row
 
     def get_many(self, keys: Collection[Key], snapshot: int = NEWEST) -> list[Any]:
+        get = self._rows.get
         try:  # one `itemgetter` call lets the processor overlap the cache misses
-            rows = [
-                *(itemgetter(*keys)(self._rows) if _FEW_KEYS < len(keys) <= LARGEST_BATCH else map(self.newest, keys))
-            ]
+            rows = [*(itemgetter(*keys)(self._rows) if _FEW_KEYS < len(keys) <= LARGEST_BATCH else map(get, keys))]
         except KeyError:
-            rows = [*map(self.newest, keys)]
+            rows = [*map(get, keys)]
         if self.changed_at <= snapshot or self._chains.keys().isdisjoint(keys):
             return rows
         return list(map(row_at, keys, map(self._chains.get, keys), rows, repeat(snapshot)))
@@ -310,15 +321,12 @@ class TableStore(Shortcuts, Storage):
     def version_count(self) -> int:
         return len(self._chains)
 
-    def row_code(self, store: str, key: str) -> str:
-        return f"{store}._rows.get({key})"
-
     def taken_code(self, index: str, value: str, key: str) -> str:
-        return f"{index}._buckets.get({value}, {key}) != {key}"
+        return f"{index}.bucket_of({value}, {key}) != {key}"
 
     def lookup_code(self, index: str, value: str, several: list[str]) -> list[str]:
         return [
-            f"key = {index}._buckets.get({value})",
+            f"key = {index}.bucket_of({value})",
             "if type(key) is dict:",
             "    keys = [*key]",
             *indented(several),
@@ -567,6 +575,10 @@ class TableStore(Shortcuts, Storage):
             for index in self.secondary_indexes() if self.retired else self.indexes.values():
                 if index._gone:
                     index._gone = {}
+            if self._moved_at is not None:
+                if floor is not None and floor <= self._moved_at:
+                    return False
+                self._moved_at = self._contents = None
             self._has_gone, self._predecessor = False, None
         return True
 

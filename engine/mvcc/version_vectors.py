@@ -231,7 +231,7 @@ def new_dots(origin: int, changes: "Iterable[tuple[TableStore, Mapping[Key, Row 
         counter = dots.vector.get(origin, 0)
         keyed: KeyDots = []
         for key, row in writes.items():
-            if row is None and key not in store._rows:
+            if row is None and store.newest(key) is None:
                 continue  # came and went within the transaction
             counter += 1
             keyed.append((key, (origin, counter)))

@@ -20,6 +20,7 @@ from exdbsql.engine.mvcc.row_ids import RowIds
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
+from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
@@ -71,6 +72,7 @@ class EngineState:
         allowed_growth: while the process is short of memory, the bytes that one transaction may add; otherwise None.
         memory_used: estimated row bytes, counted only if there is a limit.
         disk: the files of the tables that are on disk.
+        placement: moves tables between memory and disk.
         state_replaced_at: the version of the last snapshot installation, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
         sends_keys: whether the cluster's feature level lets entries carry index keys and the origins of moved rows.
@@ -89,7 +91,7 @@ class EngineState:
     # Every commit reads these attributes, and slots are faster than the dictionary that holds the others.
     __slots__ = (
         *("__dict__", "__weakref__", "code", "commit_lock", "dictionary", "head", "in_force", "is_debug"),
-        *("prune_wanted", "recent", "redo", "sequences", "snapshots", "unpruned"),
+        *("placement", "prune_wanted", "recent", "redo", "sequences", "snapshots", "unpruned"),
     )
 
     def __init__(self, dictionary: Dictionary, node_id: int, memory_limit: int | None, debug: bool) -> None:
@@ -116,6 +118,7 @@ class EngineState:
         self.memory_used = self.memory_ceiling = 0
         self.allowed_growth: int | None = None
         self.disk = Disk()
+        self.placement = Placement(self)
         self.row_ids = RowIds()
         self.certification = CertificationHistory()
         self.in_cluster = self.sends_keys = False
@@ -169,6 +172,7 @@ class EngineState:
     def close(self) -> None:
         """Refuse new transactions; those that are open may end."""
         self._closed = True
+        self.placement.close()
 
     @property
     def applied_position(self) -> int:
@@ -205,6 +209,11 @@ class EngineState:
             OperationalError: 53100, 58030: a durable database cannot write them; nothing has changed.
         """
         version = self.head[0] + 1
+        placement = self.placement
+        for _, writes in changes:
+            placement.rows_until_review -= len(writes)
+        if placement.rows_until_review < 0:
+            placement.review(changes)
         if self.recent.entries is not None:
             self.recent.note(version, changes)
         if dots is None:
@@ -274,6 +283,8 @@ class EngineState:
         if self.memory_used + bound <= limit and (allowed is None or bound <= allowed):
             return
         for store, writes in changes:
+            if store.is_on_disk or self.placement.allows_disk(store.definition):
+                continue
             assert store.size_of is not None
             for key, row in writes.items():
                 before = store.newest(key)

@@ -7,10 +7,12 @@ index may be empty. The dictionary then chooses a name as PostgreSQL does.
 from collections.abc import Sequence as Names
 from dataclasses import dataclass, field, replace
 from enum import Enum
-from typing import Final
+from typing import Final, Literal
 
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
+
+StorageOption = Literal["auto", "memory", "disk"]
 
 
 class TableKind(Enum):
@@ -229,6 +231,7 @@ class Table:
         query: the canonical query of a materialized view; None for an ordinary table.
         is_populated: False for a materialized view that was created or refreshed WITH NO DATA.
         enforces_references: False after DISABLE TRIGGER ALL. Its changes then cause no foreign key checks or actions.
+        storage: where the nodes keep its rows.
     """
 
     id: int
@@ -243,6 +246,7 @@ class Table:
     query: str | None = None
     is_populated: bool = True
     enforces_references: bool = True
+    storage: StorageOption = "auto"
 
     @property
     def is_temporary(self) -> bool:

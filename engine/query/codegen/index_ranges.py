@@ -54,6 +54,7 @@ def index_range(scan: Scan, module: Module, value: Callable[[Expr], str], by_tab
     if order.may_be_null[at]:
         has_nulls = access.nulls and not (start or stop)
         if order.width == 1 and has_nulls:
+            unusual.append(f"{module.store(scan.table)}.is_on_disk")
             unusual.append(store.taken_code(module.bind("index", index), "None", "None"))
             unusual.append(f"{module.store(scan.table)} in {by_table}")
         elif order.width > 1 and not has_nulls:

@@ -1,7 +1,4 @@
-"""The contract of a store. It uses only the storage interface, and compares each read with a dict per version.
-
-To test another store, add its class to `STORES`.
-"""
+"""The contract of a store. It uses only the storage interface, and compares each read with a dict per version."""
 
 from contextlib import nullcontext
 from operator import itemgetter
@@ -13,8 +10,10 @@ from exdbsql import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.borrowed_store import BorrowedStore
 from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.disk.moves import MoveToDisk, MoveToMemory
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import ALL_GROUPS
 from exdbsql.engine.mvcc.inverted_index import with_companions
@@ -42,6 +41,7 @@ OTHER = load_dictionary("CREATE TABLE t (added text, id integer PRIMARY KEY, b i
 TO_OTHER = Projection(4, (None, 0, 2, 1, 3), ("x", None, None, None, None))
 FROM_OTHER = Projection(5, (1, 3, 2, 4), [None] * 4)
 TAGS = [Array([tag]) for tag in range(9)]
+DISK = Disk(memory_bytes=100_000)
 KEYS = range(900)
 key_of = itemgetter(0)
 
@@ -115,7 +115,56 @@ class InheritedHistory(History):
         self.store.convert_some()
 
 
-@pytest.fixture(params=[*((History, one) for one in STORES), (InheritedHistory, STORES[0])])
+class MovedHistory(History):
+    """The table moves to disk beside the third commit, with the old versions of the others."""
+
+    def commit(self, writes):
+        move = self.new_move() if len(self.rows) == 3 else None
+        if move:
+            move.step()
+        super().commit(writes)
+        if move:
+            move.finish(3)
+
+    def new_move(self):
+        return MoveToDisk(self.store, DISK)
+
+
+class DiskHistory(History):
+    def commit(self, writes):
+        if len(self.rows) == 2:
+            MoveToDisk(self.store, DISK).finish(1)
+        super().commit(writes)
+
+
+class ReturnedHistory(MovedHistory, DiskHistory):
+    def new_move(self):
+        return MoveToMemory(self.store)
+
+    def commit(self, writes):
+        super().commit(writes)
+        self.rows[-1] = {
+            key: self.rows[-1][key] for key in [*self.store.rows_at(), *self.rows[-1]]
+        }  # A move changes the order.
+
+
+class BulkHistory(History):
+    """The second commit ends a generation."""
+
+    def commit(self, writes):
+        if len(self.rows) != 2:
+            return super().commit(writes)
+        self.changes.append({key for key, row in writes.items() if row != self.rows[-1].get(key)})
+        self.rows.append(changed(self.rows[-1], writes))
+        MoveToDisk(self.store, DISK).finish(1)
+        self.store.begin_bulk(2)
+        return self.store.fill(writes)
+
+
+HISTORIES = [InheritedHistory, DiskHistory, MovedHistory, ReturnedHistory, BulkHistory]
+
+
+@pytest.fixture(params=[*((History, one) for one in STORES), *((one, STORES[0]) for one in HISTORIES)])
 def history(request):
     return request.param[0](request.param[1])
 

@@ -1,0 +1,239 @@
+"""The data of a table on disk: one key space of rows, and one for the entries of each index.
+
+An ordinary commit records the rows that it replaces (:mod:`.old_versions`), and then writes the key spaces. A reader
+takes these steps in reverse order.
+
+A bulk change keeps no row versions. It ends a *generation*: `fork` freezes the contents for the older snapshots, and
+returns a successor that takes the change.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from copy import copy
+from itertools import compress
+from operator import is_not
+from typing import Any, Final
+from weakref import WeakKeyDictionary
+
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
+from exdbsql.engine.disk.rocks import BATCH_BYTES
+from exdbsql.engine.mvcc.disk.entry_keys import encode_parts, entry_keys
+from exdbsql.engine.mvcc.disk.key_sample import KeySample
+from exdbsql.engine.mvcc.disk.layouts import Item, Layouts
+from exdbsql.engine.mvcc.disk.old_versions import OldVersions
+from exdbsql.engine.mvcc.disk.row_cache import CachedRows
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.memory import row_size_function
+from exdbsql.engine.mvcc.projection import Projection
+from exdbsql.engine.mvcc.storage import Writes
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row, row_before
+from exdbsql.schema.types.key_encoding import encode_key
+
+_CACHE_ENTRY_BYTES: Final = 120
+_CACHED_AT_ONCE: Final = 256
+"""A read of more rows is part of a scan, and does not fill the cache."""
+
+_Change = tuple[bytes, Key, Row | None, Row | None]
+"""The stored key, the key, the old row and the new row."""
+
+
+class Contents:
+    """One generation of a table. One thread at a time may change it, and any thread may read it.
+
+    Attributes:
+        rows: the encoded rows by stored key.
+        spaces: the entries of each secondary index.
+        encode: returns the stored form of a key.
+        past: the earlier generations that snapshots may need, oldest first, each with the version that ended it.
+        row_bytes: the estimated size of all encoded rows.
+        written: counts the changed rows.
+        statistics: what :mod:`.estimates` has derived from `sample`.
+    """
+
+    def __init__(self, store: TableStore, disk: Disk, rows: KeySpace | None = None) -> None:
+        self.disk, self.rows = disk, rows or disk.new_space()
+        self.spaces: WeakKeyDictionary[Index, KeySpace] = WeakKeyDictionary()
+        self.layouts = Layouts(store)
+        self.encode = encode_parts if len(store.definition.key_positions) > 1 else encode_key
+        self.versions, self.cache, self.sample = OldVersions(), CachedRows(disk), KeySample()
+        self.past: list[tuple[int, Contents]] = []
+        self.row_bytes = self.written = 0
+        self.statistics: dict[object, Any] = {}
+        self._size_of = row_size_function(store.definition)
+
+    # Generations
+
+    def at(self, snapshot: int) -> "Contents":
+        """Return the generation that a snapshot reads."""
+        for end, earlier in self.past:
+            if snapshot < end:
+                return earlier
+        return self
+
+    def pinned(self) -> "Contents":
+        """Return a frozen copy of the newest state. No commit may run meanwhile."""
+        return self._copy(self.rows.pinned(), {index: space.pinned() for index, space in self.spaces.items()})
+
+    def fork(self) -> "Contents":
+        """Freeze this generation, and return its successor, which has no `past` yet."""
+        return self._copy(self.rows.fork(), {index: space.fork() for index, space in self.spaces.items()})
+
+    def projected(self, store: TableStore, projection: Projection) -> "Contents":
+        """Return the newest rows under the definition of `store`, without indexes. Both use one handle of the rows."""
+        other = self._copy(self.rows, {})
+        other.layouts, other._size_of = self.layouts.projected(store, projection), row_size_function(store.definition)
+        return other
+
+    def _copy(self, rows: KeySpace, spaces: Mapping[Index, KeySpace]) -> "Contents":
+        other = copy(self)
+        other.rows, other.spaces, other.past, other.statistics = rows, WeakKeyDictionary(spaces), [], {}
+        other.versions, other.cache = OldVersions(self.versions.count), CachedRows(self.disk)
+        other.sample = KeySample(self.sample.threshold, self.sample.keys)
+        return other
+
+    # The newest rows
+
+    def get(self, key: Key) -> Row | None:
+        """Return the newest row of a key, or None."""
+        item = self.item(self.encode(key))
+        return item and item[1]
+
+    def item(self, stored_key: bytes) -> Item | None:
+        """Return the key and the newest row of a stored key, or None."""
+        cache = self.cache
+        if (item := cache.young.get(stored_key)) is None:
+            writes = cache.writes
+            if (item := cache.old.get(stored_key)) is None:
+                if (data := self.rows.get(stored_key)) is None:
+                    return None
+                cache.shared.misses += 1
+                item = self.layouts.decode(data)
+            cache.keep({stored_key: item}, _CACHE_ENTRY_BYTES + self._size_of(item[1]), writes)
+        cache.shared.reads += 1
+        return item
+
+    def items(self, stored_keys: Sequence[bytes]) -> list[Item | None]:
+        """Return the result of `item` for each stored key."""
+        cache = self.cache
+        items = list(map(cache.young.get, stored_keys))
+        if None not in items:
+            cache.shared.reads += len(items)
+            return items
+        if len(items) <= _CACHED_AT_ONCE:
+            return list(map(self.item, stored_keys))
+        missing = [at for at, item in enumerate(items) if item is None]
+        datas = self.rows.get_many([stored_keys[at] for at in missing])
+        keys, rows = self.layouts.decode_many(list(filter(None, datas)))
+        for at, item in zip(compress(missing, datas), zip(keys, rows, strict=True), strict=True):
+            items[at] = item
+        cache.shared.reads += len(items) - len(missing) + len(keys)
+        cache.shared.misses += len(keys)
+        return items
+
+    @property
+    def batch_rows(self) -> int:
+        """How many rows of this table make a batch."""
+        return max(1, min(BATCH_KEYS, BATCH_BYTES * (self.versions.count + 1) // (self.row_bytes + 1)))
+
+    def space_of(self, index: Index) -> KeySpace:
+        """Return the entries of an index. Missing ones are built first, and the rows must not change meanwhile."""
+        if index.is_primary:
+            return self.rows
+        if (space := self.spaces.get(index)) is None:
+            space = self.disk.new_space()
+            for stored_keys, datas in self.rows.batches() if self.versions.count else ():
+                keys, rows = self.layouts.decode_many(datas)
+                space.write(_entry_writes(index, zip(stored_keys, keys, [None] * len(rows), rows, strict=True)))
+            space = self.spaces.setdefault(index, space)
+        return space
+
+    # Changes
+
+    def commit(self, version: int, writes: Writes, indexes: Sequence[Index], *, is_repeated: bool = False) -> None:
+        """Change rows and keep their old versions. A repetition finishes an interrupted call."""
+        versions, changes = self.versions, self._changes(writes, version if is_repeated else None)
+        count = (versions.count_at(version - 1) if is_repeated else versions.count) + _growth(changes)
+        versions.record(version, {key: old for _, key, old, _ in changes}, count)
+        for some in _batches(changes):
+            self._write(some, indexes)
+            size = sum([_CACHE_ENTRY_BYTES + (self._size_of(row) if row else 0) for _, _, _, row in some])
+            self.cache.replace({at: None if row is None else (key, row) for at, key, _, row in some}, size)
+
+    def fill(self, writes: Writes, indexes: Sequence[Index]) -> None:
+        """Change rows that no snapshot reads yet."""
+        for some in _batches(self._changes(writes, None)):
+            self._write(some, indexes)
+            self.versions.count += _growth(some)
+        self.cache.clear()
+
+    def _changes(self, writes: Writes, repeated: int | None) -> list[_Change]:
+        stored_keys, changes = list(map(self.encode, writes)), []
+        for stored_key, (key, row), item in zip(stored_keys, writes.items(), self.items(stored_keys), strict=True):
+            old = item and item[1]
+            if repeated is not None and self.versions.has_changed(key, repeated - 1):
+                old = row_before(key, self.versions.chains[key])
+            if old is not None or row is not None:
+                changes.append((stored_key, key, old, row))
+        return changes
+
+    def _write(self, changes: list[_Change], indexes: Sequence[Index]) -> None:
+        for index in indexes:
+            self.space_of(index).write(_entry_writes(index, changes))
+        kept: list[Any] = [change for change in changes if change[3] is not None]
+        added = [stored_key for stored_key, _, old, _ in kept if old is None]
+        # The size of a replaced row is not known, so it counts as an average one.
+        replaced = len(changes) - len(added)
+        self.row_bytes -= self.row_bytes * replaced // max(self.versions.count, replaced, 1)
+        if kept:
+            stored_keys, keys, _, rows = zip(*kept, strict=True)
+            datas = self.layouts.encode(keys, rows)
+            self.rows.write(zip(stored_keys, datas, strict=True))
+            self.row_bytes += sum(map(len, datas))
+            self.sample.add(added)
+        if len(kept) < len(changes):
+            deleted = [stored_key for stored_key, _, _, row in changes if row is None]
+            self.rows.write(dict.fromkeys(deleted).items())
+            self.sample.keys.difference_update(deleted)
+        self.written += len(changes)
+
+    # Checkpoints
+
+    def to_wire(self, indexes: Mapping[str, Index]) -> list[Any]:
+        """Describe the newest state, for a copy of the disk that is saved before the next commit."""
+        spaces = [[name, self.space_of(index).number] for name, index in indexes.items() if index.is_usable]
+        sample = [self.sample.threshold, list(self.sample.keys)]
+        return [self.rows.number, spaces, self.layouts.to_wire(), self.versions.count, self.row_bytes, sample]
+
+    @staticmethod
+    def from_wire(store: TableStore, disk: Disk, wire: Sequence[Any]) -> "Contents":
+        """The inverse of `to_wire`, on a restored disk."""
+        rows, spaces, layouts, count, row_bytes, sample = wire
+        contents = Contents(store, disk, disk.space(rows))
+        contents.spaces.update({store.indexes[name]: disk.space(one) for name, one in spaces if name in store.indexes})
+        contents.layouts, contents.sample = Layouts.from_wire(store, layouts), KeySample(*sample)
+        contents.versions.count, contents.row_bytes = count, row_bytes
+        return contents
+
+
+def _growth(changes: list[_Change]) -> int:
+    return sum([(old is None) - (row is None) for _, _, old, row in changes])
+
+
+def _batches(changes: list[_Change]) -> list[list[_Change]]:
+    return [changes[at : at + BATCH_KEYS] for at in range(0, len(changes), BATCH_KEYS)]
+
+
+def _entry_writes(index: Index, changes: Iterable[_Change]) -> Iterator[tuple[bytes, bytes | None]]:
+    value_of, inputs = index.stored_value_of, getattr(index, "inputs", index.positions)
+    for stored_key, _, old, row in changes:
+        if old and row and not any(map(is_not, map(old.__getitem__, inputs), map(row.__getitem__, inputs))):
+            continue
+        lost = () if old is None else entry_keys(index, stored_key, old, value_of)
+        gained = () if row is None else entry_keys(index, stored_key, row, value_of)
+        for entry in lost:
+            if entry not in gained:
+                yield entry, None
+        for entry in gained:
+            if entry not in lost:
+                yield entry, stored_key

@@ -1,0 +1,66 @@
+"""The keys under which rows and index entries are stored.
+
+A row is stored under its encoded key. An index entry is the encoded value followed by the row's encoded key, and maps to
+that key. A value of several columns is the concatenation of its parts, so a prefix of the columns is a prefix of bytes.
+"""
+
+from collections.abc import Callable, Collection, Iterable
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.keys import TOP
+from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.types.key_encoding import encode_key
+
+_NULL_LOW: Final = b"\x01"
+NULL_HIGH: Final = encode_key(None)
+END: Final = b"\xff"
+"""Sorts after every encoded value. With it, a prefix sorts after all keys that begin with the prefix."""
+
+
+def encode_parts(parts: Iterable[Any]) -> bytes:
+    """Encode a primary key of several columns."""
+    return b"".join(map(encode_key, parts))
+
+
+def encode_value(index: Index, value: Any) -> bytes:
+    """Encode an index value, an entry with markers for NULL, or the probe of a bound."""
+    if index.width == 1:
+        return encode_key(value)
+    encoded = b""
+    for part, null in zip(value, index.order.nulls, strict=False):
+        if part is None or part is null:
+            encoded += _NULL_LOW if null.is_low else NULL_HIGH
+        elif part is not TOP:
+            encoded += encode_key(part)
+    return encoded + END if value and value[-1] is TOP else encoded
+
+
+def entry_keys(index: Index, stored_key: bytes, row: Row, value_of: Callable[[Row], Any]) -> Collection[bytes]:
+    """Return the entries of one row in an index."""
+    if index.is_primary:
+        return (stored_key,)
+    if index.is_inverted or (value := value_of(row)) is OUTSIDE:
+        return ()
+    return (encode_value(index, value) + stored_key,)
+
+
+class Resumption(tuple[Any, bool]):
+    """A bound among the rows of one value. As a `Bound`, it includes that whole value."""
+
+    position: bytes
+
+
+def encode_bounds(index: Index, start: Bound, stop: Bound) -> tuple[bytes, bytes]:
+    """Return the range of keys between two bounds. No range of a single column includes NULL."""
+    end = NULL_HIGH if index.width == 1 else END
+    return b"" if start is None else _position(index, start), end if stop is None else _position(index, stop)
+
+
+def _position(index: Index, bound: tuple[Any, bool]) -> bytes:
+    if isinstance(bound, Resumption):
+        return bound.position
+    probe, is_after = bound
+    encoded = encode_value(index, probe)
+    return encoded + END if is_after and (index.width == 1 or len(probe) == index.width) else encoded

@@ -1,0 +1,115 @@
+"""Estimates for a table on disk. A short range is counted, and a long one is judged by a sample of the rows."""
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+from weakref import ref
+
+from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.entry_keys import encode_bounds, entry_keys
+from exdbsql.engine.mvcc.disk.index_reads import bounds_of
+from exdbsql.engine.mvcc.estimates import own_in_range, own_with_value, positions
+from exdbsql.engine.mvcc.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.versions import Row
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.disk.store import DiskStore
+
+T = TypeVar("T")
+
+_COUNTED: Final = 32
+_ENOUGH_HITS: Final = 8
+"""With so many sampled entries in a range, it is not counted."""
+_FEW_SAMPLED: Final = 64
+_STALE_SHARE: Final = 10
+"""Statistics last until one in so many rows has changed."""
+_LONGEST_ENTRY: Final = 128
+
+
+def _remembered(contents: Contents, name: object, make: Callable[[], T]) -> T:
+    known: tuple[int, T] | None = contents.statistics.get(name)
+    if known is None or known[0] < contents.written:
+        known = contents.statistics[name] = contents.written + contents.versions.count // _STALE_SHARE, make()
+    return known[1]
+
+
+def _sampled(contents: Contents, size: int) -> Iterator[tuple[bytes, Row]]:
+    keys = sorted(contents.sample.keys.copy())
+    if len(keys) < min(_FEW_SAMPLED, contents.versions.count):  # The table has shrunk, or its keys are long.
+        keys = contents.rows.read()[0]
+    for at in positions(len(keys), min(size, 2 * contents.batch_rows)):
+        if (data := contents.rows.get(keys[at])) is not None:
+            yield keys[at], contents.layouts.decode(data)[1]
+
+
+def sample(store: "DiskStore", size: int) -> list[Row]:
+    """See `Storage.sample`."""
+    return [row for _, row in _sampled(store._contents, size)]
+
+
+def _sampled_entries(contents: Contents, index: Index) -> tuple[list[bytes], int]:
+    """Return the sorted entries of the sampled rows, and the number of these rows."""
+
+    def make() -> tuple[list[bytes], int]:
+        found = [
+            entry_keys(index, key, row, index.value_of) for key, row in _sampled(contents, contents.versions.count)
+        ]
+        return sorted(entry[:_LONGEST_ENTRY] for entries in found for entry in entries), len(found) or 1
+
+    return _remembered(contents, ref(index), make)
+
+
+def _between(contents: Contents, index: Index, start: bytes, stop: bytes) -> int:
+    entries, rows = _sampled_entries(contents, index)
+    hits = bisect_left(entries, stop) - bisect_left(entries, start)
+    estimate = hits * contents.versions.count // rows
+    if hits >= _ENOUGH_HITS:
+        return estimate
+    count = len(contents.space_of(index).read(start, stop, False, _COUNTED)[0])
+    return count if count < _COUNTED else max(count, estimate)
+
+
+def estimate_value(store: "DiskStore", index: Index, value: Any, overlay: Overlay | None = None) -> int:
+    """See `Storage.estimate_value`."""
+    if index.is_primary:
+        return 1
+    count = _between(store._contents, index, *bounds_of(index, value))
+    return count if overlay is None else count + own_with_value(overlay, index, value)
+
+
+def estimate_range(store: "DiskStore", index: Index, start: Bound, stop: Bound, overlay: Overlay | None = None) -> int:
+    """See `Storage.estimate_range`."""
+    count = _between(store._contents, index, *encode_bounds(index, start, stop))
+    return count if overlay is None else count + own_in_range(overlay, index, start, stop)
+
+
+def distinct(store: "DiskStore", index: Index, columns: int) -> int | None:
+    """See `Storage.distinct`. The estimator is Duj1 (Haas and Stokes, 1998), as in PostgreSQL's ANALYZE."""
+    contents, count = store._contents, store.count()
+    if index.is_inverted:
+        return None
+    if index.is_primary and columns == index.width:
+        return count
+
+    def make() -> int:
+        values = [index.value_of(row) for _, row in _sampled(contents, count)]
+        held = [value if index.width == 1 else value[:columns] for value in values if value is not OUTSIDE]
+        if not held:
+            return 0
+        times, total = list(Counter(held).values()), max(len(held), count * len(held) / len(values))
+        once = times.count(1)
+        return round(len(held) * len(times) / (len(held) - once + once * len(held) / total))
+
+    return _remembered(contents, (ref(index), columns), make)
+
+
+def stored_bytes(store: "DiskStore", index: Index | None = None) -> int:
+    """Estimate the bytes of the rows, or of the entries of an index, before compression."""
+    contents = store._contents
+    if index is None:
+        return contents.row_bytes
+    entries, rows = _sampled_entries(contents, index)
+    return sum(map(len, entries)) * contents.versions.count // rows

@@ -1,0 +1,89 @@
+"""Encodes rows, and decodes those of every layout that the table has had.
+
+A stored row is the number of its layout and the output of that layout's codec. A hidden row id is one more column.
+ALTER TABLE only adds a layout: an older row is converted on each read, until a commit replaces it.
+"""
+
+from collections.abc import Callable, Sequence
+from operator import itemgetter
+from typing import Any, Final, NamedTuple
+
+from exdbsql.engine.mvcc.projection import Projection
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.model.domains import expanded
+from exdbsql.schema.types.row_encoding import RowCodec
+
+Item = tuple[Key, Row]
+Columns = frozenset[int] | None
+
+_TAG_BYTES: Final = 3
+_tag: Final = itemgetter(slice(_TAG_BYTES))
+_payload: Final = itemgetter(slice(_TAG_BYTES, None))
+
+
+class _Layout(NamedTuple):
+    codec: RowCodec
+    projection: Projection
+    """Converts a decoded row to the present columns."""
+
+
+class Layouts:
+    """The immutable list of a table's layouts. The last is that of its definition."""
+
+    __slots__ = ("_codec", "_key_of", "_key_positions", "_layouts", "_tag")
+
+    def __init__(self, store: TableStore, layouts: Sequence[_Layout] = ()) -> None:
+        layouts = layouts or [_present(store)]
+        self._layouts = {number.to_bytes(_TAG_BYTES): layout for number, layout in enumerate(layouts)}
+        self._tag, self._codec = max(self._layouts), layouts[-1].codec
+        self._key_of: Callable[[Row], Key] | None = store.key_of
+        self._key_positions = frozenset(store.definition.key_positions)
+
+    def projected(self, store: TableStore, projection: Projection) -> "Layouts":
+        """Return the layouts of the table's next definition, which has the same keys."""
+        earlier = [_Layout(codec, before.then(projection)) for codec, before in self._layouts.values()]
+        return Layouts(store, [*earlier, _present(store)])
+
+    def encode(self, keys: Sequence[Key], rows: Sequence[Row]) -> list[bytes]:
+        """Return the stored form of rows."""
+        if self._key_of is None:
+            rows = [(*row, key) for key, row in zip(keys, rows, strict=True)]
+        return list(map(self._tag.__add__, self._codec.encode_many(rows)))
+
+    def decode(self, data: bytes) -> Item:
+        """Return the key and the row."""
+        codec, projection = self._layouts[data[:_TAG_BYTES]]
+        stored = codec.decode(data[_TAG_BYTES:])
+        row = projection.convert(stored)
+        return stored[-1] if self._key_of is None else self._key_of(row), row
+
+    def decode_many(self, datas: Sequence[bytes], columns: Columns = None) -> tuple[list[Key], list[Row]]:
+        """Return the keys and the rows. Values outside `columns` may be None."""
+        tags = set(map(_tag, datas))
+        if len(tags) != 1:
+            items = list(map(self.decode, datas))
+            return [key for key, _ in items], [row for _, row in items]
+        codec, projection = self._layouts[tags.pop()]
+        if columns is not None:
+            needed = [projection.positions[at] for at in columns | self._key_positions]
+            needed.append(projection.width - 1 if self._key_of is None else None)
+            columns = frozenset(at for at in needed if at is not None)
+        stored = codec.decode_many(list(map(_payload, datas)), columns)
+        rows = list(map(projection.convert, stored))
+        return list(map(itemgetter(-1), stored) if self._key_of is None else map(self._key_of, rows)), rows
+
+    def to_wire(self) -> list[Any]:
+        """Return the form for a checkpoint."""
+        return [[codec.to_wire(), one.width, one.positions, one.constants] for codec, one in self._layouts.values()]
+
+    @staticmethod
+    def from_wire(store: TableStore, wire: Sequence[Any]) -> "Layouts":
+        """The inverse of `to_wire`."""
+        return Layouts(store, [_Layout(RowCodec.from_wire(codec), Projection(*rest)) for codec, *rest in wire])
+
+
+def _present(store: TableStore) -> _Layout:
+    columns = expanded(store.definition).columns
+    types = [*(column.type for column in columns), *([None] if store.key_of is None else [])]
+    return _Layout(RowCodec(types), Projection(len(types), range(len(columns)), [None] * len(columns)))

@@ -1,0 +1,150 @@
+"""Moves a table between memory and disk, beside commits.
+
+A move copies the rows in steps while a journal records the keys that commits change. It copies these keys again, the
+last of them under the commit lock, and then changes the class of the store.
+
+A read that began earlier continues in the old place. Nothing changes there any more, so it stays right for the reader's
+snapshot. Pruning frees the old place once all such snapshots have ended.
+"""
+
+from abc import ABC, abstractmethod
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from contextlib import nullcontext
+from itertools import chain, islice
+from typing import Any, Final
+
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.mvcc import history
+from exdbsql.engine.mvcc.apply_code import compile_and_apply
+from exdbsql.engine.mvcc.builds.slices import untracked_list
+from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.gc_tuning import untrack_each
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row, links, row_at
+
+STEP_ROWS: Final = 300
+
+
+class Move(ABC):
+    """One move. One thread at a time may use it. All methods but `step` need the commit lock.
+
+    Attributes:
+        done: the number of rows that were copied.
+    """
+
+    def __init__(self, store: TableStore, keys: Iterable[Key]) -> None:
+        self.store: Any = store
+        self.done = 0
+        self._indexes = store.secondary_indexes()
+        self._journal = store._new_journal()
+        self._is_broken = False
+        self._keys: Iterator[Key] = iter(keys)
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether a step has failed, or the table has changed in a way that the journal does not tell."""
+        store = self.store
+        rows = store._contents if store.is_on_disk else store._rows
+        has_changed = self._journal.rows is not rows or self._indexes != store.secondary_indexes()
+        return bool(self._is_broken or store.dropped or has_changed)
+
+    def step(self) -> bool:
+        """Copy some rows of the current pass. Return False if there were none."""
+        self._is_broken = True
+        keys = list(islice(self._keys, STEP_ROWS))
+        self._copy(dict(zip(keys, self.store.get_many(keys), strict=True)))
+        self.done += len(keys)
+        self._is_broken = False
+        return bool(keys)
+
+    def begin_pass(self) -> int:
+        """Begin a pass for the keys that have changed. Return their number."""
+        changed = self._journal.take()
+        self._keys = chain(self._keys, changed)
+        return len(changed)
+
+    def finish(self, version: int) -> None:
+        """Copy the remaining rows, and switch. `version` is the database's."""
+        while self.step() or self.begin_pass():
+            pass
+        self.store._journals.abandon()
+        self._switch(version)
+
+    @abstractmethod
+    def _copy(self, writes: dict[Key, Row | None]) -> None:
+        """Write rows to the new place."""
+
+    @abstractmethod
+    def _switch(self, version: int) -> None:
+        """Hand over the old row versions, and use the new place."""
+
+
+class MoveToDisk(Move):
+    """The move of a table in memory."""
+
+    def __init__(self, store: TableStore, disk: Disk) -> None:
+        super().__init__(store, untracked_list(store._rows))
+        self._contents = Contents(store, disk)
+
+    def _copy(self, writes: dict[Key, Row | None]) -> None:
+        self._contents.fill(writes, self._indexes)
+
+    def _switch(self, version: int) -> None:
+        store, versions = self.store, self._contents.versions
+        history.serves(store, -1, nullcontext())
+        former: dict[int, dict[Key, Row | None]] = {}
+        growth: Counter[int] = Counter()
+        for key, newest in store._chains.items():
+            after = store.newest(key)
+            for changed_at, _ in links(newest):
+                before = former.setdefault(changed_at, {})[key] = row_at(key, newest, None, changed_at - 1)
+                growth[changed_at] += (before is None) - (after is None)
+                after = before
+        versions.count -= growth.total()
+        for changed_at in sorted(former):
+            versions.record(changed_at, former[changed_at], versions.count + growth[changed_at])
+        try:
+            DiskStore._adopt_contents(store, self._contents)
+        finally:  # An interrupt must not leave the table in both places.
+            DiskStore._adopt_contents(store, self._contents)
+            store._moved_at, store._predecessor, store.size = version, None, 0
+
+
+class MoveToMemory(Move):
+    """The move of a table on disk that `is_settled`."""
+
+    def __init__(self, store: TableStore) -> None:
+        super().__init__(store, store.rows_at())
+        self._rows: dict[Key, Row] = {}
+        self._entries = {index: index.new_entries(is_ordered=True) for index in self._indexes}
+
+    def _copy(self, writes: dict[Key, Row | None]) -> None:
+        old = {key: self._rows.pop(key) for key in writes if key in self._rows}
+        new = {key: row for key, row in writes.items() if row is not None}
+        untrack_each(new.values())
+        self._rows.update(new)
+        for index, entries in self._entries.items():
+            entries.remove_many(index.pairs(old, old.values()))
+            entries.add_many(index.pairs(new, new.values()))
+
+    def _switch(self, version: int) -> None:
+        store = self.store
+        store._chains = dict(store._contents.versions.chains)
+        for index, entries in self._entries.items():
+            index.adopt(entries)
+            index._gone = history.gone_from(index, history.preimages(store._chains), version)
+        store._adopt_rows(self._rows, store.size_of_rows(self._rows.values()))
+        if store.primary is not None:
+            store.primary.rebuild()
+        store._changes_from, store._has_gone, store._moved_at = version, True, version
+        store.apply, store.__class__ = compile_and_apply, TableStore
+        for index in self._indexes:
+            index.bucket_of = index._buckets.get
+
+
+def is_settled(store: TableStore) -> bool:
+    """Whether no build follows a table, and no snapshot reads an earlier place or generation of it."""
+    has_past = store._predecessor is not None or (isinstance(store, DiskStore) and bool(store._contents.past))
+    return not (has_past or store._journals or store._borrowers or store._moved_at is not None)

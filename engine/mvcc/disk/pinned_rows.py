@@ -1,0 +1,89 @@
+"""The result of `Storage.rows_at` for a table on disk."""
+
+from collections.abc import ItemsView, Iterator, Mapping, ValuesView
+from functools import cached_property
+from itertools import islice
+from operator import itemgetter
+from typing import Any
+
+from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.layouts import Item
+from exdbsql.engine.mvcc.storage import Writes
+from exdbsql.engine.mvcc.versions import Key, Row
+
+
+class PinnedRows(Mapping[Key, Row]):
+    """The rows of one snapshot, read on demand. Writes that are not a dict must stay unchanged."""
+
+    def __init__(self, contents: Contents, snapshot: int, writes: Writes) -> None:
+        self._space, self._layouts, self._encode = contents.rows.pinned(), contents.layouts, contents.encode
+        self._former, self._committed_count = (
+            contents.versions.former_rows(snapshot),
+            contents.versions.count_at(snapshot),
+        )
+        self._batch_rows = contents.batch_rows
+        self._writes = dict(writes) if isinstance(writes, dict) else writes
+
+    def _committed(self, key: Key) -> Row | None:
+        if key in self._former:
+            return self._former[key]
+        data = self._space.get(self._encode(key))
+        return None if data is None else self._layouts.decode(data)[1]
+
+    def __getitem__(self, key: Key) -> Row:
+        row = self._writes[key] if key in self._writes else self._committed(key)
+        if row is None:
+            raise KeyError(key)
+        return row
+
+    @cached_property
+    def _count(self) -> int:
+        growth = sum((self._committed(key) is None) - (row is None) for key, row in self._writes.items())
+        return self._committed_count + growth
+
+    def __len__(self) -> int:
+        return self._count
+
+    def pairs(self) -> Iterator[Item]:
+        """Iterate over the keys and rows, in the same order each time."""
+        former, writes = self._former, self._writes
+        for _, datas in self._space.batches():
+            items = zip(*self._layouts.decode_many(datas), strict=True)
+            yield from (
+                (one for one in items if one[0] not in former and one[0] not in writes) if former or writes else items
+            )
+        yield from ((key, row) for key, row in former.items() if row is not None and key not in writes)
+        yield from ((key, row) for key, row in writes.items() if row is not None)
+
+    def batches(self) -> Iterator[tuple[list[Key], list[Row]]]:
+        """Yield the keys and rows in batches of a bounded size."""
+        rest = self.pairs()
+        while batch := dict(islice(rest, self._batch_rows)):
+            yield list(batch), list(batch.values())
+
+    def __iter__(self) -> Iterator[Key]:
+        return map(itemgetter(0), self.pairs())
+
+    def items(self) -> ItemsView[Key, Row]:
+        return _Items(self)
+
+    def values(self) -> ValuesView[Row]:
+        return _Values(self)
+
+
+class _Items(ItemsView[Key, Row]):
+    def __init__(self, rows: PinnedRows) -> None:
+        super().__init__(rows)
+        self._rows = rows
+
+    def __iter__(self) -> Iterator[Item]:
+        return self._rows.pairs()
+
+
+class _Values(ValuesView[Row]):
+    def __init__(self, rows: PinnedRows) -> None:
+        super().__init__(rows)
+        self._rows = rows
+
+    def __iter__(self) -> Iterator[Any]:
+        return map(itemgetter(1), self._rows.pairs())

@@ -1,0 +1,84 @@
+"""A bounded cache of decoded rows, which the tables of one disk share.
+
+Each table has a young and an old dict. A read or a commit puts its row into the young one. When the young dicts fill half
+of the budget, they replace the old ones. That approximates LRU without work for most hits. Scans bypass the cache.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+from weakref import WeakKeyDictionary, WeakSet
+
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.mvcc.disk.layouts import Item
+from exdbsql.schema.base.locks import new_lock
+
+
+class RowCache:
+    """The budget and the counters.
+
+    Attributes:
+        reads, misses: the rows that were read by key, and those of them that had to be decoded.
+    """
+
+    __slots__ = ("capacity", "lock", "misses", "reads", "tables", "young_bytes")
+
+    def __init__(self, capacity: int) -> None:
+        self.capacity = capacity
+        self.lock = new_lock()
+        self.tables: WeakSet[CachedRows] = WeakSet()
+        self.reads = self.misses = self.young_bytes = 0
+
+
+_CACHES: Final[WeakKeyDictionary[Disk, RowCache]] = WeakKeyDictionary()
+
+
+def cache_of(disk: Disk) -> RowCache:
+    """Return the cache of a disk."""
+    return _CACHES.get(disk) or _CACHES.setdefault(disk, RowCache(disk.memory_bytes // 2))
+
+
+class CachedRows:
+    """The newest rows of one table, by stored key.
+
+    Attributes:
+        writes: counts the writes. A reader notes it before it reads, so that it cannot cache a replaced row.
+    """
+
+    __slots__ = ("__weakref__", "old", "shared", "writes", "young")
+
+    def __init__(self, disk: Disk) -> None:
+        self.shared = cache_of(disk)
+        self.young: dict[bytes, Item | None] = {}
+        self.old: dict[bytes, Item | None] = {}
+        self.writes = 0
+        with self.shared.lock:
+            self.shared.tables.add(self)
+
+    def keep(self, items: Mapping[bytes, Item | None], size: int, writes: int) -> None:
+        """Cache rows of `size` bytes that were read after `writes` writes."""
+        with self.shared.lock:
+            if writes == self.writes:
+                self._add(items, size)
+
+    def replace(self, items: Mapping[bytes, Item | None], size: int) -> None:
+        """Cache the rows that were just written. None stands for a deleted row."""
+        with self.shared.lock:
+            self.writes += 1
+            for stored_key in items if self.old else ():
+                self.old.pop(stored_key, None)
+            self._add(items, size)
+
+    def clear(self) -> None:
+        """Evict all rows."""
+        with self.shared.lock:
+            self.writes += 1
+            self.young, self.old = {}, {}
+
+    def _add(self, items: Mapping[bytes, Item | None], size: int) -> None:
+        shared = self.shared
+        self.young.update(items)
+        shared.young_bytes += size
+        if shared.young_bytes > shared.capacity // 2:
+            shared.young_bytes = 0
+            for table in shared.tables:
+                table.old, table.young = table.young, {}

@@ -1,0 +1,271 @@
+"""The storage interface for a table on disk.
+
+Transactions and plans refer to a table by its store, so a move keeps the object and changes its class (:mod:`.moves`).
+`DiskStore` therefore has the slots of `TableStore`. It inherits what concerns the definition, and replaces all that
+touches rows.
+"""
+
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from copy import copy
+from itertools import chain, islice, repeat
+from typing import Any, ClassVar, cast
+
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.mvcc.batches import FIRST_BATCH
+from exdbsql.engine.mvcc.disk import estimates, index_reads
+from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.entry_keys import END, entry_keys
+from exdbsql.engine.mvcc.disk.layouts import Columns
+from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
+from exdbsql.engine.mvcc.disk.ranges import stretches
+from exdbsql.engine.mvcc.disposal import Disposal, Footprint
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.inverted_scan import Branch
+from exdbsql.engine.mvcc.journal import Journal
+from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.shortcuts import Shortcuts
+from exdbsql.engine.mvcc.storage import NEWEST, Select, Writes
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row, row_at
+from exdbsql.schema.base.allocator import release_when_quiet
+from exdbsql.schema.errors import InternalError
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.codec import is_identical
+
+
+class DiskStore(TableStore):
+    """One table and its store on disk. Its `size` is 0, because its rows do not count against the memory limit."""
+
+    __slots__ = ()
+
+    is_on_disk: ClassVar[bool] = True
+    _contents: Contents
+
+    def __init__(self, definition: Table, version: int, disk: Disk, *, sized: bool = False) -> None:
+        super().__init__(definition, version, sized=sized)
+        self._adopt_contents(Contents(self, disk))
+
+    def _adopt_contents(self, contents: Contents) -> None:
+        """Read and write these contents from now on. The call may be repeated after an interrupt."""
+        indexes = self.secondary_indexes()
+        for index in indexes:
+            contents.space_of(index)
+        self._contents, self.__class__ = contents, DiskStore
+        self.newest, self.apply = contents.get, DiskStore._apply
+        for index in indexes:
+            index.bucket_of = index_reads.Buckets(index).get
+
+    def adopt_indexes(self, indexes: Mapping[str, Index]) -> None:
+        super().adopt_indexes(indexes)
+        self._adopt_contents(self._contents)
+
+    @property
+    def disk(self) -> Disk:
+        """Where the rows are."""
+        return self._contents.disk
+
+    # Reads
+
+    lookup = index_reads.lookup
+    may_contain = index_reads.may_contain
+    seek = index_reads.seek
+    read_range = index_reads.read_range
+    estimate_value = estimates.estimate_value
+    estimate_range = estimates.estimate_range
+    distinct = estimates.distinct
+    sample = estimates.sample
+    stored_bytes = estimates.stored_bytes
+    scan_short = Shortcuts.scan_short
+    first_keys = Shortcuts.first_keys
+    read_short = Shortcuts.read_short
+    read_group = Shortcuts.read_group
+    seek_short = Shortcuts.seek_short
+    count_short = Shortcuts.count_short
+    list_keys = Shortcuts.list_keys
+    cached_columns = Shortcuts.cached_columns
+    cached_integers = Shortcuts.cached_integers
+    cached = Shortcuts.cached
+    has_cached_rows = Shortcuts.has_cached_rows
+
+    def get(self, key: Key, snapshot: int) -> Row | None:
+        contents = self._contents.at(snapshot)
+        row = contents.get(key)
+        return row_at(key, contents.versions.chains.get(key), row, snapshot)
+
+    def get_many(self, keys: Collection[Key], snapshot: int = NEWEST) -> list[Any]:
+        contents = self._contents.at(snapshot)
+        rows = [item and item[1] for item in contents.items(list(map(contents.encode, keys)))]
+        if contents.versions.latest <= snapshot:
+            return rows
+        return list(map(row_at, keys, map(contents.versions.chains.get, keys), rows, repeat(snapshot)))
+
+    def rows_at(self, snapshot: int = NEWEST, writes: Writes | None = None) -> Mapping[Key, Row]:
+        return PinnedRows(self._contents.at(snapshot), snapshot, writes or {})
+
+    def scan(
+        self, snapshot: int, select: Select, with_keys: bool, key_of: Callable[[Any], Key], columns: Columns = None
+    ) -> Iterator[list[Any]]:
+        found = stretches(self._contents.at(snapshot), None, snapshot, (b"", END), FIRST_BATCH, False, columns)
+        return (select(zip(one.keys, one.rows, strict=True) if with_keys else one.rows) for one in found)
+
+    def export(self, snapshot: int, size: int) -> Iterator[tuple[list[Key], list[Row]]]:
+        for _, keys, rows, _ in stretches(self._contents.at(snapshot), None, snapshot, (b"", END), size):
+            for at in range(0, len(keys), size):
+                yield keys[at : at + size], rows[at : at + size]
+
+    def search(self, branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int) -> list[Key] | None:
+        return None
+
+    def changed_since(self, key: Key, snapshot: int) -> bool:
+        return bool(self.changed_keys(snapshot, (key,)))
+
+    def changed_keys(self, snapshot: int, among: Collection[Key] | None = None) -> list[Key]:
+        """A bulk change lists no keys, so across generations the stored rows are compared."""
+        if self.changed_at <= snapshot:
+            return []
+        newest = self._contents
+        generations = [*(one for end, one in newest.past if end > snapshot), newest]
+        seen, versions = generations[0], newest.versions
+        if seen is newest:
+            if among is None:
+                return list(versions.former_rows(snapshot))
+            # A long transaction asks for all its writes in each statement.
+            is_long = isinstance(among, Mapping) and len(versions.chains) < len(among)
+            if is_long and not any(map(among.__contains__, versions.former_rows(snapshot))):
+                return []
+            return [key for key in filter(versions.chains.__contains__, among) if versions.has_changed(key, snapshot)]
+
+        def has_changed(key: Key) -> bool:
+            return any(one.versions.has_changed(key, snapshot) for one in generations) or not is_identical(
+                seen.get(key), newest.get(key)
+            )
+
+        keys = chain(self.rows_at(snapshot), self.rows_at()) if among is None else among
+        return list(dict.fromkeys(filter(has_changed, keys)))
+
+    def count(self) -> int:
+        return self._contents.versions.count
+
+    def count_at(self, snapshot: int) -> int:
+        """Return the number of rows at a snapshot."""
+        return self._contents.at(snapshot).versions.count_at(snapshot)
+
+    def version_count(self) -> int:
+        contents = self._contents
+        return len(contents.versions.chains) + (contents.versions.count if contents.past else 0)
+
+    def drop_caches(self) -> None:
+        self._contents.cache.clear()
+
+    def footprint(self) -> Footprint:
+        return {self._disposal: self._contents.row_bytes}
+
+    # Commits
+
+    def _apply(self, version: int, writes: Writes, is_repeated: bool = False) -> int:
+        self.changed_at = version
+        self._journals.note(writes)
+        self._contents.commit(version, writes, self.secondary_indexes(), is_repeated=is_repeated)
+        return 0
+
+    def apply_again(self, version: int, writes: Writes) -> None:
+        self._apply(version, writes, True)
+
+    def _new_journal(self) -> Journal:
+        """The journal has missed a bulk change if its `rows` are no longer the store's contents."""
+        return self._journals.new(cast(dict[Key, Row], self._contents))
+
+    def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
+        self._contents.versions.thin(open_snapshots)
+
+    def prune(self, floor: int | None) -> bool:
+        contents = self._contents
+        if contents.past:
+            contents.past = [one for one in contents.past if floor is not None and one[0] > floor]
+        if self.moves:
+            self.moves = [one for one in self.moves if floor is not None and one[0] > floor]
+        if self._moved_at is not None and (floor is None or floor > self._moved_at):
+            self._release_memory()
+        return contents.versions.prune(floor) and not (contents.past or self.moves) and self._moved_at is None
+
+    def _release_memory(self) -> None:
+        """Drop the containers that reads from before the move may have used."""
+        self.arm_disposals()
+        self._rows, self._chains, self._scans, self._scan_changes, self._recent = {}, {}, None, [], ()
+        self._disposal = Disposal(self._rows)
+        for index in self._all_indexes():
+            index.adopt(index.new_entries(is_ordered=True))
+            index._gone = {}
+        self.sharing.clear()
+        self._moved_at = None
+        release_when_quiet()
+
+    @property
+    def is_converting(self) -> bool:
+        return False
+
+    def convert_some(self, least: int = 0) -> int:
+        return 0
+
+    # Bulk changes
+
+    def fill(self, writes: Writes) -> None:
+        """Write rows and their index entries without versions: to a store that no reader knows, or after `begin_bulk`."""
+        self._contents.fill(writes, self.secondary_indexes())
+
+    def load(self, rows: Mapping[Key, Row]) -> None:
+        rest = iter(rows.items())
+        while batch := dict(islice(rest, self._contents.batch_rows)):
+            self.fill(batch)
+
+    def begin_bulk(self, version: int) -> None:
+        """Let `fill` write the changes of `version`. No other commit may change the table before that is published."""
+        self._begin_generation(version, self._contents.fork())
+
+    def replace_contents(self, version: int, staged: "DiskStore") -> None:
+        """Replace all rows by those of a store with the same definition, which the caller gives up."""
+        contents = staged._contents
+        for name, index in self.indexes.items():
+            if (other := staged.indexes.get(name)) is not None and _is_alike(index, other):
+                contents.spaces[index] = contents.space_of(other)
+        self._begin_generation(version, contents)
+
+    def _begin_generation(self, version: int, contents: Contents) -> None:
+        self.changed_at, ended = version, self._contents
+        if contents is not ended:
+            # The copy has no past of its own, so that pruning frees each generation.
+            frozen = copy(ended)
+            frozen.past, contents.past = [], [*ended.past, (version, frozen)]
+        self._adopt_contents(contents)
+
+    def saved_state(self) -> list[Any]:
+        """Return what a checkpoint records in place of the rows. The caller holds the commit lock."""
+        return self._contents.to_wire(self.indexes)
+
+    def check(self) -> None:
+        rows = self.rows_at()
+        if self.count() != sum(1 for _ in rows):
+            raise InternalError(f"the row count of table {self.name} differs from the rows")
+        encode = self._contents.encode
+        for index in self.indexes.values():
+            expected = {one for key, row in rows.items() for one in entry_keys(index, encode(key), row, index.value_of)}
+            if expected != {one for entries, _ in self._contents.space_of(index).batches() for one in entries}:
+                raise InternalError(f"index {index.name} of table {self.name} differs from the rows")
+
+
+def _is_alike(index: Index, other: Index) -> bool:
+    """Whether the entries of `other` serve `index`."""
+    is_same = (index.definition, index.where, index.method) == (other.definition, other.where, other.method)
+    return index is other or (is_same and other.is_usable)
+
+
+def staged_like(store: TableStore, disk: Disk) -> DiskStore:
+    """Return an empty store on disk with the definition of `store`. It keeps entries for the same `Index` objects."""
+    staged = DiskStore(store.definition, 0, disk)
+    staged.indexes = dict(store.indexes)
+    return staged
+
+
+def open_saved(store: TableStore, disk: Disk, state: Sequence[Any]) -> None:
+    """Give an empty table that nobody reads yet the rows of `DiskStore.saved_state`."""
+    DiskStore._adopt_contents(cast(DiskStore, store), Contents.from_wire(store, disk, state))

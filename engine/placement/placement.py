@@ -1,0 +1,273 @@
+"""Keeps each table where its option and the node's budget want it.
+
+Commits review the sizes now and then. Beyond the budget, a thread moves the largest tables to disk beside the commits.
+If they outrun it, a commit finishes the move itself. A table under ``auto`` never returns to memory by itself.
+
+The place of a table affects no result, so a move is not logged, and the nodes of a cluster may differ.
+"""
+
+import logging
+from collections.abc import Generator, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, closing
+from threading import Thread
+from time import monotonic, sleep
+from typing import Any, Final, Protocol
+
+from exdbsql.engine.builds.pacing import Pacing
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.mvcc.disk.moves import STEP_ROWS, Move, MoveToDisk, MoveToMemory, is_settled
+from exdbsql.engine.mvcc.storage import Writes
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.placement import settings
+from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
+from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.model.table import StorageOption, Table
+
+log = logging.getLogger("exdbsql.engine")
+
+REVIEW_ROWS: Final = 1000
+"""The sizes are reviewed after at most so many written rows."""
+_OVERRUN: Final = 1.5
+"""Commits wait for a move while the tables in memory exceed the budget by this factor."""
+_MOST_PASSES: Final = 8
+_POLL_S: Final = 0.1
+_AFTER_FAILURE_S: Final = 10.0
+
+
+class Tables(Protocol):
+    """The database state that placement uses."""
+
+    disk: Disk
+    head: tuple[int, int]
+    memory_limit: int | None
+    memory_used: int
+    unpruned: dict[TableStore, None]
+    converting: dict[TableStore, None]
+
+    @property
+    def tables(self) -> Mapping[str, TableStore]:
+        """The permanent tables."""
+
+    @property
+    def commit_lock(self) -> AbstractContextManager[Any]:
+        """It is acquired before the lock of the moves."""
+
+    def prune(self) -> None:
+        """Remove what no snapshot needs."""
+
+
+class Placement:
+    """The places of one database's tables.
+
+    Attributes:
+        spill_bytes: see `StorageSettings`.
+        rows_until_review: counts down with the rows that commits write.
+        moves: those in progress.
+    """
+
+    def __init__(self, database: Tables, given: StorageSettings | None = None) -> None:
+        self._database = database
+        self.settings = given or settings.DEFAULT
+        self.spill_bytes = self.settings.spill_bytes(database.memory_limit)
+        self.rows_until_review = 0
+        self.moves: dict[TableStore, Move] = {}
+        self._stepping = new_lock()
+        self._sizes: dict[int, tuple[int, int]] = {}
+        self._mover: Thread | None = None
+        self._retry_at = 0.0
+        self._is_closed = False
+
+    # The policy
+
+    @property
+    def budget(self) -> int | None:
+        """The bytes for tables in memory, or None in a database without a data directory."""
+        database = self._database
+        return None if database.disk.folder is None else self.settings.budget_bytes(database.memory_limit)
+
+    def option_of(self, table: Table) -> StorageOption:
+        """Return the option that applies to a table on this node."""
+        return self.settings.default if table.storage == "auto" else table.storage
+
+    def allows_disk(self, table: Table) -> bool:
+        """Whether a table may be moved to disk."""
+        option = self.option_of(table)
+        return option == "disk" or (option == "auto" and self._database.disk.folder is not None)
+
+    def wants_disk(self, table: Table, more_bytes: int = 0) -> bool:
+        """Whether a table belongs on disk if it gains so many bytes."""
+        option, budget = self.option_of(table), self.budget
+        if option != "auto" or budget is None:
+            return option == "disk"
+        return sum(self._in_memory().values()) + more_bytes > budget
+
+    def _in_memory(self) -> dict[TableStore, int]:
+        """Return the sizes of the tables in memory. Only those that have changed are measured again."""
+        found, known = {}, {}
+        for store in self._database.tables.values():
+            if not store.is_on_disk:
+                version, size = self._sizes.get(id(store), (-1, 0))
+                found[store] = size if version == store.changed_at else bytes_in_memory(store)
+                known[id(store)] = store.changed_at, found[store]
+        self._sizes = known
+        return found
+
+    def _surplus(self, sizes: Mapping[TableStore, int], room: float) -> list[TableStore]:
+        """Return the largest tables, without which the others fit."""
+        found, excess = [], sum(sizes.values()) - room
+        for store in sorted(sizes, key=sizes.__getitem__, reverse=True) if excess > 0 else ():
+            if excess > 0 and sizes[store] and self.allows_disk(store.definition):
+                found.append(store)
+                excess -= sizes[store]
+        return found
+
+    def _is_misplaced(self, store: TableStore) -> bool:
+        """Whether an option wants a table elsewhere. A table that exceeds the memory limit stays on disk."""
+        option, database = self.option_of(store.definition), self._database
+        if not store.is_on_disk:
+            return option == "disk"
+        return option == "memory" and (
+            database.memory_limit is None or database.memory_used + bytes_in_memory(store) <= database.memory_limit
+        )
+
+    # Reviews, under the commit lock
+
+    def review(self, changes: Sequence[tuple[TableStore, Writes]] = ()) -> None:
+        """Make room for a commit that has not changed anything yet."""
+        self.rows_until_review = REVIEW_ROWS
+        if (budget := self.budget) is None:
+            return
+        sizes = self._in_memory()
+        for store, writes in changes:
+            if not store.is_on_disk:
+                sizes[store] = (sizes.get(store) or bytes_in_memory(store)) + added_bytes(store, writes)
+                row_bytes = 1 + sizes[store] // (store.count() + len(writes) + 1)
+                self.rows_until_review = min(self.rows_until_review, budget // 16 // row_bytes)
+        for store in self._surplus(sizes, budget * _OVERRUN):
+            self._try_now(store)
+        if self._surplus({store: size for store, size in sizes.items() if not store.is_on_disk}, budget):
+            self._start_mover()
+
+    def place(self, stores: Iterable[TableStore]) -> None:
+        """Follow the options of tables that were just created or altered."""
+        self.rows_until_review = 0
+        for store in filter(self._is_misplaced, stores):
+            if store.count() <= STEP_ROWS and not store.is_on_disk:
+                self._try_now(store)
+            else:
+                self._start_mover()
+
+    def _try_now(self, store: TableStore) -> None:
+        try:
+            if monotonic() >= self._retry_at and self._is_published(store):
+                self.move_now(store)
+        except DiskError as error:
+            self._give_up(store, error)
+
+    def _is_published(self, store: TableStore) -> bool:
+        """False while an exchange installs rows under a future version."""
+        return store.changed_at <= self._database.head[0] + 2
+
+    def _give_up(self, store: TableStore, error: DiskError) -> None:
+        self._retry_at = monotonic() + _AFTER_FAILURE_S
+        if not self._is_closed:
+            log.warning('cannot move table "%s": %s', bare_name(store.name), error)
+
+    # Moves
+
+    def move_now(self, store: TableStore) -> None:
+        """Have a table on disk. The caller holds the commit lock."""
+        if not store.is_on_disk:
+            with self._stepping:
+                move = self.moves.pop(store, None)
+            self._finish(MoveToDisk(store, self._database.disk) if move is None or move.is_lost else move)
+
+    def move_to_disk(self, store: TableStore) -> None:
+        """Have a table on disk, beside commits. The caller holds no lock."""
+        while not (store.is_on_disk or store.dropped or self._is_closed):
+            self._run(self.move_steps(store))
+
+    def _run(self, steps: Generator[int, None, None]) -> None:
+        pacing = Pacing(self._database)
+        with closing(steps):
+            for _ in steps:
+                pacing.pause()
+
+    def move_steps(self, store: TableStore, to_disk: bool = True) -> Generator[int, None, None]:
+        """Try to move a table in short steps, between which no lock is held. DDL on the table ends the attempt."""
+        database = self._database
+        with database.commit_lock:
+            if store.is_on_disk is to_disk:
+                return
+            if (move := self.moves.get(store)) is None:
+                move = self.moves[store] = MoveToDisk(store, database.disk) if to_disk else MoveToMemory(store)
+        try:
+            for passes_left in reversed(range(_MOST_PASSES)):
+                while self._step(move):
+                    yield STEP_ROWS
+                with database.commit_lock, self._stepping:
+                    if self.moves.get(store) is not move or move.is_lost or not self._is_published(store):
+                        break
+                    if move.begin_pass() <= STEP_ROWS or not passes_left:
+                        del self.moves[store]
+                        self._finish(move)
+                        break
+        finally:
+            if self.moves.get(store) is move:
+                self.moves.pop(store, None)
+        database.prune()
+
+    def _step(self, move: Move) -> bool:
+        with self._stepping:
+            return self.moves.get(move.store) is move and not move.is_lost and move.step()
+
+    def _finish(self, move: Move) -> None:
+        database, store, size = self._database, move.store, move.store.size
+        move.finish(database.head[0])
+        database.memory_used += store.size - size
+        database.converting.pop(store, None)
+        database.unpruned[store] = None
+        if move.done > STEP_ROWS:
+            log.info('table "%s" is now %s', bare_name(store.name), "on disk" if store.is_on_disk else "in memory")
+
+    # The thread
+
+    def _start_mover(self) -> None:
+        if self._mover is None and not self._is_closed:
+            self._mover = Thread(target=self._move_all, name="exdbsql-mover", daemon=True)
+            self._mover.start()
+
+    @in_own_context
+    def _move_all(self) -> None:
+        database = self._database
+        while True:
+            with database.commit_lock:
+                wanted = list(filter(self._is_misplaced, database.tables.values()))
+                wanted += [] if (budget := self.budget) is None else self._surplus(self._in_memory(), budget)
+                if self._is_closed or not wanted:
+                    self._mover = None
+                    return
+                store = next(filter(is_settled, filter(self._is_published, wanted)), None)
+                to_disk = store is not None and not store.is_on_disk
+            if store is None or monotonic() < self._retry_at:
+                sleep(_POLL_S)
+                database.prune()
+                continue
+            try:
+                self._run(self.move_steps(store, to_disk))
+            except DiskError as error:
+                self._give_up(store, error)
+
+    def wait(self) -> None:
+        """Return once the thread has no table left to move. The caller holds no lock and no snapshot."""
+        while (mover := self._mover) is not None and mover.is_alive():
+            mover.join()
+
+    def close(self) -> None:
+        """Abandon the moves."""
+        self._is_closed = True
+        self.moves.clear()

@@ -1,0 +1,31 @@
+"""Estimates the memory that tables take, with their indexes. Without a memory limit, a sample stands for the rows."""
+
+from collections.abc import Sequence
+from itertools import islice
+from typing import Final
+
+from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, rows_size_function
+from exdbsql.engine.mvcc.storage import Writes
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Row
+
+_SAMPLED_ROWS: Final = 32
+
+
+def _extrapolated(store: TableStore, sample: Sequence[Row], count: int) -> int:
+    return rows_size_function(store.definition)(sample) * count // len(sample) if sample else 0
+
+
+def bytes_in_memory(store: TableStore) -> int:
+    """Estimate what a table takes in memory, or would take there."""
+    count = store.count()
+    rows = store.size or _extrapolated(store, store.sample(_SAMPLED_ROWS) if count else (), count)
+    return rows + sum(count * KEY_ENTRY_BYTES if store.is_on_disk else one.size() for one in store.indexes.values())
+
+
+def added_bytes(store: TableStore, writes: Writes) -> int:
+    """Estimate what the new rows of a commit would take in memory."""
+    first = list(islice(writes.items(), _SAMPLED_ROWS))
+    new = [row for key, row in first if row is not None and store.newest(key) is None]
+    count = len(writes) * len(new) // (len(first) or 1)
+    return _extrapolated(store, new, count) + count * len(store.indexes) * KEY_ENTRY_BYTES
