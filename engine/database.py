@@ -187,6 +187,8 @@ class Database(EngineState):
             check_pending(self.pending_reads.values(), changes, prepared.local_reads, prepared)
         commits.check_commit(changes, transaction, prepared, self.links, self.code, self.head[0])
         self.check_growth(changes, transaction.bytes_bound)
+        if transaction.position < self.certification.summary.closed_at:  # R3: these checks are exact, a summary is not
+            prepared.write_set.snapshot_position = self.head[1]
         if prepared.local_changes:
             prepared.reserved_in = commits.reserve(prepared.local_changes, prepared, self.links)
         if prepared.local_reads:

@@ -298,8 +298,10 @@ def _certified(
     if resolved.is_seed and database.applied_position:
         raise definitions_conflict()
     _check_validated_tables(database, position, resolved)
-    certify_read_set(database, write_set)
     snapshot, has_keys = write_set.snapshot_position, database.certification.claims.are_required
+    # R3: the origin's checks for conflicts are exact, and a summary is not.
+    checked = max(snapshot, resolved.position) if snapshot < database.certification.summary.closed_at else snapshot
+    certify_read_set(database, WriteSet(checked, (), write_set.read_set))
     rekeyed: list[int] = []
 
     @cache
@@ -326,7 +328,7 @@ def _certified(
     )
     written = {one.table_id: one.rows for one in tables}
     waivers = with_rewritten_orphans(write_set.waivers, database.links, schema_change.rebuilt_tables, written)
-    rows = WriteSet(snapshot, tables, (), waivers)
+    rows = WriteSet(checked, tables, (), waivers)
 
     check_references(database, schema_change, resolved, written, has_changed, write_set.waivers)
     if tables or write_set.read_set:
@@ -344,7 +346,7 @@ def _check_validated_tables(database: EngineState, position: int, resolved: Reso
             continue
         if resolved.position < position - WINDOW:
             raise too_old(position, resolved.position)
-        if store.touched.get(REWRITTEN, (0, 0))[0] > resolved.position:
+        if database.certification.may_have_rewritten(store, resolved.position):
             raise constraints.missing_table_conflict(store.name)
         if change.is_validated:
             _check_unchanged(database, store, resolved)

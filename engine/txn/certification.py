@@ -3,7 +3,7 @@
 It implements R2 (deterministic certification) and R3 (bounded certification history) of docs/consensus.md. A
 transaction is aborted if:
 
-1. The log changed a key that it wrote, after its snapshot position.
+1. The log changed a key that it wrote, or may have (:mod:`.history_summary`), after its snapshot position.
 2. Its snapshot is more than `WINDOW` positions old, and so outside the history.
 3. One of its tables was dropped, has a different shape, or was rewritten or got a trigger after its snapshot.
 4. Another row has one of its unique values at this position, or excludes one of its rows. Functional indexes are
@@ -24,16 +24,18 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from operator import itemgetter
+from sys import getsizeof
 from typing import Any, Final, Protocol
 
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn import constraints, history_summary
 from exdbsql.engine.txn.claims import Claims, accepted_by_origin
 from exdbsql.engine.txn.foreign_key_checks import reference_violation
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
+from exdbsql.engine.txn.history_summary import ALL_KEYS, KEY_BYTES, TABLE_BYTES, HistorySummary, KeyRange
 from exdbsql.engine.txn.serialized_read_set import certify_reads
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
@@ -80,15 +82,16 @@ class CertificationHistory:
 
     Only the newest change of a key matters, because a snapshot that precedes an older change also precedes the newest.
     Large entries are compacted incrementally, so the history grows with the number of rows instead of the number of
-    changes.
+    changes. From feature level 3, `summary` replaces the oldest keys when they exceed a fixed size.
     """
 
-    __slots__ = ("_held", "_kept", "_place", "claims", "entries", "rules")
+    __slots__ = ("_held", "_kept", "_place", "claims", "entries", "rules", "summary")
 
     def __init__(self, *, rules: IndexRules | None = None) -> None:
         self.rules = rules
         """The rules for indexes at this log position, or None for the current ones."""
         self.claims = Claims()
+        self.summary = HistorySummary()
         self.entries: deque[Remembered] = deque()
         self._held = 0
         """Keys of large entries."""
@@ -107,6 +110,10 @@ class CertificationHistory:
             for key in writes:
                 touched[key] = mark
             self.note(position, origin, store, tuple(writes))
+            if self.claims.are_required:
+                self.summary.weight += TABLE_BYTES + KEY_BYTES * len(writes)
+                if not all(writes.values()):
+                    self.summary.deleted_at[store.definition.id] = position
             if len(writes) >= BULK:
                 self._forget_repeated(len(writes))
 
@@ -131,11 +138,39 @@ class CertificationHistory:
 
     def has_changed(self, table_id: int, position: int) -> bool:
         """Whether an entry above `position`, which is within the window, has changed or replaced rows of the table."""
-        return next(self.changed_since(table_id, position), None) is not None
+        return self.summary.changed_at.get(table_id, 0) > position or any(self.changed_since(table_id, position))
+
+    def unlisted_since(self, table_id: int, position: int) -> list[KeyRange]:
+        """The ranges in which entries above `position` have changed keys that the history does not list."""
+        if position < self.summary.horizon:
+            return [ALL_KEYS] if self.has_changed(table_id, position) else []
+        return [keys for at, table, keys in self.summary.ranges if at > position and table == table_id]
+
+    def unlisted_conflict(self, store: TableStore, keys: Iterable[Key] | None, position: int) -> ConflictError | None:
+        """The conflict if one of `keys`, or for None any key, may have changed in `unlisted_since`."""
+        ranges = self.unlisted_since(store.definition.id, position)
+        if not ranges:
+            return None
+        if keys is not None:
+            suspects = (key for key in keys if any(one.covers(key) for one in ranges))
+            may_be_deleted = self.summary.may_have_deleted(store.definition.id, position)
+            if not any(may_be_deleted or store.newest(key) is not None for key in suspects):
+                return None
+        return ConflictError(
+            f"many rows changed while this transaction was committing, possibly its rows of table {store.name}",
+            hint="Run the transaction again.",
+            table=store.name,
+        )
+
+    def may_have_rewritten(self, store: TableStore, position: int) -> bool:
+        """Whether an entry above `position` may have changed the key `REWRITTEN`."""
+        if position < self.summary.horizon and self.summary.may_have_deleted(store.definition.id, position):
+            return self.has_changed(store.definition.id, position)
+        return store.touched.get(REWRITTEN, (0, 0))[0] > position
 
     def has_replaced(self, store: TableStore, position: int) -> bool:
         """Whether an entry above `position` may have truncated the table. Below feature level 3, it lists the keys."""
-        return self.claims.are_required and store.touched.get(REWRITTEN, (0, 0))[0] > position
+        return self.claims.are_required and self.may_have_rewritten(store, position)
 
     def changed_since(self, table_id: int, position: int) -> Iterator[tuple[int, Iterable[Key]]]:
         """(origin node, keys of the table) of entries above `position`, newest first."""
@@ -146,9 +181,31 @@ class CertificationHistory:
                 yield origin, keys
 
     def advance(self, position: int) -> None:
-        """Advance to `position` and drop the history outside the window."""
+        """Advance to `position` and drop the history outside the window and behind the horizon."""
+        if self.summary.weight >= history_summary.PERIOD_BYTES:
+            self._close_period(position - 1)
+        if self.entries and self.entries[0][0] < position - WINDOW:
+            self._forget_before(position - WINDOW)
+
+    def _close_period(self, position: int) -> None:
+        summary, shrunk = self.summary, {}
+        summary.close_period(position, position - WINDOW)
+        for changed_at, _, table_id, touched, _ in self.entries:
+            if changed_at > summary.horizon:
+                break
+            summary.changed_at[table_id] = max(changed_at, summary.changed_at.get(table_id, 0))
+            shrunk[table_id] = touched
+        self._forget_before(summary.horizon + 1)
+        self.claims.summarize(summary.horizon)
+        for touched in shrunk.values():
+            if getsizeof(touched) > 4 * KEY_BYTES * len(touched):  # A dict keeps its table after deletions.
+                kept = list(touched.items())
+                touched.clear()
+                touched.update(kept)
+
+    def _forget_before(self, position: int) -> None:
         entries = self.entries
-        while entries and entries[0][0] < position - WINDOW:
+        while entries and entries[0][0] < position:
             forgotten, _, _, touched, keys = entries.popleft()
             if len(keys) >= BULK:
                 self._held -= len(keys)
@@ -219,6 +276,7 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet, *, ha
             return constraints.missing_table_conflict(store.name)
         if database.certification.may_have_changed(store, write_set.snapshot_position, len(table.rows)):
             conflict = _lost_against(store, table.rows, write_set.snapshot_position)
+        conflict = conflict or database.certification.unlisted_conflict(store, table.rows, write_set.snapshot_position)
         if conflict is not None:
             return conflict
         violation = _index_violation(database.certification, store, table, write_set.snapshot_position, has_ddl)
@@ -257,6 +315,8 @@ def proven_changes(
 ) -> list[tuple[TableStore, Mapping[Key, Row | None]]] | None:
     """Return the changes if the tables' generated checks prove that `certify` accepts them. Otherwise it must decide."""
     if write_set.read_set or not position - WINDOW <= write_set.snapshot_position < position:
+        return None
+    if write_set.snapshot_position < database.certification.summary.closed_at:
         return None
     changes = []
     for table in write_set.tables:

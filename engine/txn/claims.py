@@ -28,7 +28,7 @@ VALUES_PER_CLAIM: Final = 100
 """These limits are the same on all nodes, so they are part of the protocol."""
 
 Claim = tuple[int, int, str | None, tuple[Key, ...], tuple[Any, ...]]
-"""(position, table id, index name, row keys, their values). Without a name, the table has got new index keys."""
+"""(position, table id, index name, row keys, their values). Without a name, the table has got unknown index keys."""
 
 
 class Claims:
@@ -63,6 +63,15 @@ class Claims:
     def note_new_keys(self, position: int, table_id: int) -> None:
         """Record DDL that outdates the checks of all earlier positions."""
         self._add((position, table_id, None, (), ()))
+
+    def summarize(self, horizon: int) -> None:
+        """Replace the claims up to `horizon` by one without a name for each table."""
+        newest: dict[int, int] = {}
+        while self.entries and self.entries[0][0] <= horizon:
+            position, table_id, _, keys, _ = self.entries.popleft()
+            newest[table_id] = position
+            self._count -= len(keys)
+        self.entries.extendleft(sorted(((at, table, None, (), ()) for table, at in newest.items()), reverse=True))
 
     def _add(self, claim: Claim) -> None:
         entries = self.entries

@@ -111,6 +111,9 @@ class ChangedKeys(Protocol):
     def has_replaced(self, store: TableStore, position: int) -> bool:
         """Whether an entry above `position` may have removed the table's rows without naming their keys."""
 
+    def unlisted_conflict(self, store: TableStore, keys: Iterable[Key] | None, position: int) -> ConflictError | None:
+        """The conflict if one of `keys`, or for None any key, may have changed without being listed."""
+
     def changed_since(self, table_id: int, position: int) -> Iterable[tuple[int, Iterable[Key]]]:
         """(origin node, keys of the table) of entries above `position`, newest first."""
 
@@ -132,7 +135,7 @@ def certify_reads(
         if mark is not None and mark[0] > snapshot_position:
             return constraints.read_conflict(store, key, mark[1])
     if not (table_reads.whole or table_reads.values or table_reads.ranges):
-        return None
+        return memory.unlisted_conflict(store, table_reads.keys, snapshot_position)
     values = [(_index(store, columns), frozenset(wanted)) for columns, wanted in table_reads.values]
     ranges = [(_index(store, columns), wanted) for columns, wanted in table_reads.ranges]
     for origin, keys in memory.changed_since(table_reads.table_id, snapshot_position):
@@ -140,7 +143,7 @@ def certify_reads(
             row = store.newest(key)
             if table_reads.whole or (row is not None and _has_entered(row, values, ranges)):
                 return constraints.read_conflict(store, key, origin)
-    return None
+    return memory.unlisted_conflict(store, None, snapshot_position)
 
 
 def _index(store: TableStore, columns: Columns) -> Index:

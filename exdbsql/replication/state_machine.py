@@ -116,6 +116,9 @@ class ReplicatedStateMachine:
             self.starting.play_before(index)
         if self._kept:
             self._kept.bring_back(index)
+        history = self._engine.certification
+        if history.claims.are_required:
+            history.summary.weight += len(command)
         try:
             if command.startswith(_TRANSACTION):  # nearly always
                 token = command[1:_HEAD_BYTES]
