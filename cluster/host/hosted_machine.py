@@ -2,12 +2,14 @@
 
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Final
+from typing import Final, TypeVar
 
 from exdbsql.cluster.core.spool import Spool
 from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.threads.strand import Strand
+
+T = TypeVar("T")
 
 BRIEF_BYTES: Final = 16 * 1024
 """A command of this size is applied within a few milliseconds, unless it changes definitions."""
@@ -21,9 +23,11 @@ class HostedMachine(CountedMachine):
         is_brief: tells whether a command takes time only in proportion to its size.
         is_locked: tells whether another thread holds the lock that a command needs.
         diverged: called when the state must no longer be served.
+        is_working: a thread is changing the state for the strand.
     """
 
     strand = Strand()
+    is_working = False
     is_brief: Callable[[bytes], bool] = staticmethod(lambda command: True)
     is_locked: Callable[[], bool] = staticmethod(lambda: False)
     diverged: Callable[[], None] = staticmethod(lambda: None)
@@ -34,7 +38,9 @@ class HostedMachine(CountedMachine):
         if strand.fibers is not None:
             strand.give_way()
             if len(command) > BRIEF_BYTES or self.is_locked() or not (self.is_brief(command) and self.holds_its_log):
-                return strand.offload(partial(super().apply, index, origin, command))
+                return self._work(partial(super().apply, index, origin, command))
+        elif strand.expects_long():
+            return self._work(partial(super().apply, index, origin, command))
         return super().apply(index, origin, command)
 
     def new_spool(self) -> Spool:
@@ -43,7 +49,14 @@ class HostedMachine(CountedMachine):
 
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the state by a snapshot's."""
-        self.strand.offload(partial(super().restore, chunks))
+        self._work(partial(super().restore, chunks))
+
+    def _work(self, work: Callable[[], T]) -> T:
+        self.is_working = True
+        try:
+            return self.strand.offload(work)
+        finally:
+            self.is_working = False
 
     def _begin(self) -> None:
         self.strand.offload(super()._begin)

@@ -190,6 +190,15 @@ class ClusterNode:
         finally:
             self._trace_if_told()
 
+    def watch_long_work(self, expects_long: Callable[[], bool], is_locked: Callable[[], bool]) -> None:
+        """Keep sending heartbeats while the state machine works, also if the loop serves no clients.
+
+        Args:
+            expects_long: tells whether a command, or another holder of the state machine's lock, may take long.
+            is_locked: tells whether that lock is held.
+        """
+        self._machine.strand.expects_long, self._machine.is_locked = expects_long, is_locked
+
     @property
     def is_listening(self) -> bool:
         """Whether `listen()` runs."""

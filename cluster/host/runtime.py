@@ -28,6 +28,7 @@ from exdbsql.cluster.host.departure import Departure
 from exdbsql.cluster.host.exchange_worker import ExchangeWorker
 from exdbsql.cluster.host.first_level import FirstLevel
 from exdbsql.cluster.host.hosted_machine import HostedMachine
+from exdbsql.cluster.host.keep_alive import KeepAlive
 from exdbsql.cluster.host.leader_transfer import ContentionTransfer, ReachabilityTransfer
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.host.member_progress import MemberProgress
@@ -89,6 +90,9 @@ CONGESTED_BYTES: Final = 1 << 20
 
 BACKLOG_BYTES: Final = 1 << 30
 """The `ReplicaConfig.backlog_bytes` of a durable node, whose backlog is in files."""
+
+DURABLE_LOG_BYTES: Final = 24 << 20
+"""The `ReplicaConfig.compact_bytes` of a durable node, whose memory may be small beside its data."""
 
 FAR_S: Final = 0.0002
 """Where the network takes longer than this to the nearest node and back, in s, it is most of what a commit takes. (Loopback has 10 µs.)"""
@@ -156,7 +160,10 @@ class Runtime:
             left, is_durable = marker_file.read_left(), disk is not None
             if is_durable:
                 config = replace(
-                    config, new_spool=partial(FileSpool, marker_file.path.parent), backlog_bytes=BACKLOG_BYTES
+                    config,
+                    new_spool=partial(FileSpool, marker_file.path.parent),
+                    backlog_bytes=BACKLOG_BYTES,
+                    compact_bytes=DURABLE_LOG_BYTES,
                 )
             if founds is None:
                 # A new cluster would begin without the rows that the disk still has.
@@ -276,6 +283,7 @@ class Runtime:
         for warning in exposure_warnings(params):
             log.warning("node %d: %s", self.node_id, warning)
         ready_loop.transport = self._transport
+        keep_alive = KeepAlive(self.replica.core, self._machine, self._transport)
         try:
             self._connect_to_peers()
             self.proposal_timeout.begin(loop.time())
@@ -286,6 +294,7 @@ class Runtime:
             await self._finished.wait()
         finally:
             ready_loop.ended = True
+            keep_alive.close()
             await strand.finish(self._end_all_waits)
             await self._transport.close()
             await strand.finish(self._close_disk)
@@ -334,8 +343,8 @@ class Runtime:
         self._finished.set()
 
     def is_at_hand(self) -> bool:
-        """Whether no other thread holds the state machine's lock."""
-        return not self._machine.is_locked()
+        """Whether no other thread holds the state machine's lock, or may take it for long."""
+        return not (self._machine.is_locked() or self._machine.strand.expects_long())
 
     # ---- what application threads ask ----
 

@@ -10,14 +10,14 @@ import logging
 from collections import deque
 from collections.abc import Callable
 from queue import SimpleQueue
-from threading import Thread
+from threading import Event, Thread, get_ident
 from time import monotonic
 from typing import Any, Final, TypeVar, cast
 
 from greenlet import getcurrent
 
 from exdbsql.cluster.threads.fibers import Fibers, sleep
-from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.cluster.threads.request_queue import Call, listener_threads
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -27,6 +27,9 @@ _Jobs = SimpleQueue[tuple[Callable[[], object], Call] | None]
 SLICE_S: Final = 0.002
 """A series of brief steps lets the clients go first after so long."""
 
+PULSE_S: Final = 0.05
+"""The interval between the signs of life of a node that is busy."""
+
 
 class Strand:
     """The order of one node's work. Use it in the loop's thread.
@@ -35,12 +38,16 @@ class Strand:
         fibers: the fibers of a loop that also serves clients, or None.
         wake: has `run` called in this turn of the loop.
         is_busy: in a shared loop, whether work has begun and not ended. Nothing else may use the replica then.
+        expects_long: tells whether work may take longer than an election timeout.
+        pulse: in a loop without clients, called at intervals during such work.
     """
 
     def __init__(self) -> None:
         self.fibers: Fibers | None = None
         self.wake: Callable[[], object] = lambda: None
         self.is_busy = False
+        self.expects_long: Callable[[], bool] = bool
+        self.pulse: Callable[[], None] = lambda: None
         self._queue: deque[tuple[Callable[..., object], tuple[Any, ...]]] = deque()
         self._fiber: object = None
         self._jobs: _Jobs | None = None
@@ -86,7 +93,8 @@ class Strand:
 
     def offload(self, work: Callable[[], T]) -> T:
         """Call a function that may take long. The strand's fiber waits for a thread to do it."""
-        if getcurrent() is not self._fiber:
+        is_fiber = getcurrent() is self._fiber
+        if not (is_fiber or (self.fibers is None and self.expects_long() and get_ident() in listener_threads)):
             return work()
         if self._jobs is None:
             jobs = _Jobs()
@@ -94,12 +102,25 @@ class Strand:
             self._jobs = jobs
         call = Call()
         self._jobs.put((work, call))
-        call.wait()
+        if is_fiber:
+            call.wait()
+        else:
+            self._pulse_until_done(call)
         self._slice_ends = monotonic() + SLICE_S
         result, error = cast("tuple[T, BaseException | None]", call.result)
         if error is not None:
             raise error
         return result
+
+    def _pulse_until_done(self, call: Call) -> None:
+        done = Event()
+        call.watcher = done.set
+        try:
+            while not (call.done or done.wait(PULSE_S)):
+                self.pulse()
+        finally:
+            if not call.done:  # After an interrupt, nothing may use the replica beside the thread.
+                done.wait()
 
     def give_way(self) -> None:
         """Let the loop run a turn if the strand has used up its slice."""

@@ -30,6 +30,9 @@ log = logging.getLogger("exdbsql.cluster")
 UNSENT_LIMIT: Final = 1024 * 1024 * 1024
 """Bytes that may wait for a peer that does not read; above, the link is given up."""
 
+QUEUED_LIMIT: Final = 4 * 1024 * 1024
+"""A link stops reading when so many of its bytes have had to wait for the strand, until the strand has taken them."""
+
 LINGER_S: Final = 0.3
 """For how long a polled connection that is closed waits for the other end to close too, in s: TCP repeats what was lost after 0.2."""
 
@@ -147,7 +150,7 @@ class Link(asyncio.Protocol):
         self._transport: asyncio.Transport | None = None
         self._unsent: list[bytes] = []
         self._pings = 0
-        self._unsent_before = 0
+        self._unsent_before = self._queued = 0
         self._strand = turn.strand
         self._polled_by: Selector | None = None
         self._descriptor = -1
@@ -239,6 +242,17 @@ class Link(asyncio.Protocol):
         self._traffic.received += len(data)
         self.last_heard = monotonic()
         self._strand.run_in_turn(self._take, data)
+        if self._strand.is_busy:
+            self._queued += len(data)
+            if self._queued > QUEUED_LIMIT:
+                self._queued = 0
+                with suppress(NotImplementedError):  # MPI has one queue for all connections
+                    self.transport.pause_reading()
+                    self._strand.run_in_turn(self._resume_reading)
+
+    def _resume_reading(self) -> None:
+        if not self.transport.is_closing():
+            self.transport.resume_reading()
 
     def _take(self, data: bytes) -> None:
         """Handle the frames. If the strand was busy, the other end may have closed the connection since."""

@@ -299,7 +299,7 @@ class TcpTransport:
             link.send_encoded(data)
             return True
         waiting = peer.waiting.setdefault(channel, [])
-        if may_drop and len(waiting) > MANY_WAITING:
+        if may_drop and (len(waiting) > MANY_WAITING or sum(map(len, waiting)) > self.send_buffer):
             return False
         waiting.append(data)
         self._keep_dialling(peer, channel)
@@ -665,6 +665,12 @@ class TcpTransport:
             self._owner.peer_down(peer.node_id)
 
     # ---- keep-alive ----
+
+    def ping_all(self) -> None:
+        """Show on every connection that this node is alive."""
+        for peer in self._peers.values():
+            for link in peer.links():
+                link.ping()
 
     @property
     def _watch_interval(self) -> float:
