@@ -272,7 +272,10 @@ class Database(EngineState):
             changes = proven or resolve(self, write_set)
             if not self.certification.claims.are_required and self.snapshots.holders:  # below feature level 3
                 changes = [(store, with_guessed_origins(store, writes)) for store, writes in changes]
-            self.certification.remember(position, origin_node, changes)
+            if proven is None:
+                self.certification.remember_writes(position, origin_node, write_set, self.tables_by_id)
+            else:
+                self.certification.remember(position, origin_node, changes)
             if prepared is not None and prepared.is_open and prepared.local_changes:
                 changes = changes + [change for change in prepared.local_changes if not change[0].dropped]
         if prepared is not None:

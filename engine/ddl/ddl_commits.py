@@ -323,7 +323,7 @@ def _certified(
     ids = schema_change.ids
     seed_keys = IndexKeys(0) if resolved.is_seed and has_keys else None  # No entry is concurrent with the first.
     tables = tuple(
-        TableWrites(ids.get(one.table_id, one.table_id), one.shape, one.rows, one.keys or seed_keys)
+        TableWrites(ids.get(one.table_id, one.table_id), one.shape, one.rows, one.keys or seed_keys, one.staged)
         for one in write_set.tables
     )
     written = {one.table_id: one.rows for one in tables}
@@ -398,7 +398,7 @@ def publish_entry(
 ) -> None:
     """Publish the rows of an entry whose definitions are installed, with the node-local ones on its origin."""
     changes = certification.resolve(database, rows)
-    database.certification.remember(position, origin_node, changes)
+    database.certification.remember_writes(position, origin_node, rows, database.tables_by_id)
     if prepared is not None:
         changes += schema_change.placed(prepared.local_changes) if prepared.is_open else []
         database.close_prepared(prepared)

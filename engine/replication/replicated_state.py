@@ -10,19 +10,21 @@ The history lets the new node certify like the others at once (R2). The chunks h
     ["sequences", [[id, next value], ...]]
     ["sequence versions", [[id, version, distance], ...]]            from feature level 2 on
     ["claims", floor, [claim, ...]]                                  from feature level 3 on; any number, in order
+    ["summary", summary of the history]                              from feature level 3 on
     ["end", number of rows]
 
 Export uses a read-only transaction, so later entries can be applied meanwhile.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from itertools import islice
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.certification import Remembered
 from exdbsql.engine.txn.claims import Claim
+from exdbsql.engine.txn.history_summary import HistorySummary
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
@@ -58,6 +60,8 @@ def export_replicated(
         transaction = database.begin(read_only=True)
         memory = list(database.certification.entries)
         claims = _claim_chunks(database.certification.claims.floor, list(database.certification.claims.entries))
+        if database.certification.summary != HistorySummary():
+            claims = chain(claims, [pack(["summary", database.certification.summary.to_wire()])])
         dictionary, tables = database.dictionary, database.tables
         sequences = {
             "sequences": sorted(database.sequences.upcoming.items()),

@@ -16,6 +16,7 @@ from exdbsql.engine.replication.replicated_state import FORMAT
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.claims import Claim, claim_from_wire
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.engine.txn.history_summary import HistorySummary
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
 from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
@@ -50,6 +51,7 @@ class SnapshotImport:
         self._history: list[tuple[int, int, int, list[Key]]] = []
         self._claims: list[Claim] = []
         self._claims_floor = 0
+        self._summary = HistorySummary()
         self._sequences: dict[int, int] = {}
         self._sequence_versions: list[tuple[int, int, int | None]] = []
 
@@ -70,6 +72,8 @@ class SnapshotImport:
             self._tables.add(*parts)
         elif kind == "memory":
             self._read_history(*parts)
+        elif kind == "summary":
+            self._summary = HistorySummary.from_wire(parts[0])
         elif kind == "claims":
             _, self._claims_floor, claims = unpack_tuples(chunk)
             self._claims += map(claim_from_wire, claims)
@@ -122,6 +126,7 @@ class SnapshotImport:
             claims.install(self._claims_floor, self._claims)
             _install_history(database, self._history)
             database.certification.claims = claims
+            database.certification.summary = self._summary
             for store in database.tables.values():
                 for index in store.functional_indexes:
                     index.created_at = self.position

@@ -117,6 +117,19 @@ class CertificationHistory:
             if len(writes) >= BULK:
                 self._forget_repeated(len(writes))
 
+    def remember_writes(
+        self, position: int, origin: int, write_set: WriteSet, stores: Mapping[int, TableStore]
+    ) -> None:
+        """Like `remember`. Of staged writes, it records only the range."""
+        for table in write_set.tables:
+            store = stores[table.table_id]
+            if table.staged is None:
+                self.remember(position, origin, [(store, table.rows)])
+            else:
+                self.summary.add_range(position, table.table_id, table.staged.key_range, table.staged.has_deletions)
+                if any(index.is_constraint for index in store.functional_indexes):
+                    self.claims.note_new_keys(position, table.table_id)
+
     def note(self, position: int, origin: int, store: TableStore, keys: Sequence[Key]) -> None:
         """Keep the keys of one table that an entry changed; that they were is in `touched` already."""
         remembered = (position, origin, store.definition.id, store.touched, keys)
@@ -274,9 +287,7 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet, *, ha
             return constraints.missing_table_conflict(f"number {table.table_id}")
         if store.shape != table.shape or store.kind is not REPLICATED:
             return constraints.missing_table_conflict(store.name)
-        if database.certification.may_have_changed(store, write_set.snapshot_position, len(table.rows)):
-            conflict = _lost_against(store, table.rows, write_set.snapshot_position)
-        conflict = conflict or database.certification.unlisted_conflict(store, table.rows, write_set.snapshot_position)
+        conflict = _write_conflict(database.certification, store, table, write_set.snapshot_position)
         if conflict is not None:
             return conflict
         violation = _index_violation(database.certification, store, table, write_set.snapshot_position, has_ddl)
@@ -289,13 +300,31 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet, *, ha
     return None
 
 
+def _write_conflict(
+    history: CertificationHistory, store: TableStore, table: TableWrites, position: int
+) -> ConflictError | None:
+    """Rule 1. Staged rows are read only if the history cannot decide otherwise."""
+    rows, staged = table.rows, table.staged
+    if staged is None:
+        is_changed = history.may_have_changed(store, position, len(rows))
+        conflict = _lost_against(store, rows, position) if is_changed else None
+        return conflict or history.unlisted_conflict(store, rows, position)
+    changed = (key for key, mark in store.touched.items() if mark[0] > position and key != REWRITTEN)
+    conflict = _lost_against(store, {key: None for key in changed if key in rows}, position)
+    if conflict is None and any(map(staged.key_range.overlaps, history.unlisted_since(table.table_id, position))):
+        return history.unlisted_conflict(store, rows, position)
+    return conflict
+
+
 def _index_violation(
     history: CertificationHistory, store: TableStore, table: TableWrites, snapshot_position: int, has_ddl: bool
 ) -> Error | None:
     """Rule 4. An entry below feature level 3 has no keys, so this node evaluates its functional indexes."""
     writes = table.rows
     if store.functional_indexes and (history.claims.are_required or table.keys is not None):
-        return history.claims.violation(store, writes, table.keys)
+        return history.claims.violation(
+            store, writes, table.keys, None if table.staged is None else table.staged.claims
+        )
     check = constraints.newest_violation if history.rules is None else history.rules.violation
     violation = check(store, writes, store.checked_indexes)
     # The origin of DDL has checked neither the newest rows nor the deferred constraints.
@@ -323,7 +352,7 @@ def proven_changes(
         store = database.tables_by_id.get(table.table_id)
         if store is None or store.shape != table.shape or store.kind is not REPLICATED or len(table.rows) >= BULK:
             return None
-        if _lost_against(store, table.rows, write_set.snapshot_position) is not None:
+        if table.staged is not None or _lost_against(store, table.rows, write_set.snapshot_position) is not None:
             return None
         for index in store.checked_indexes:
             if index.is_computed and (index.is_functional or database.certification.rules is not None):

@@ -7,7 +7,7 @@ with identical values in the indexed columns also conflict, even if their origin
 """
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import takewhile
 from typing import Any, Final
 
@@ -29,6 +29,8 @@ VALUES_PER_CLAIM: Final = 100
 
 Claim = tuple[int, int, str | None, tuple[Key, ...], tuple[Any, ...]]
 """(position, table id, index name, row keys, their values). Without a name, the table has got unknown index keys."""
+
+Parts = Callable[[], Iterable[tuple[Writes, IndexKeys]]]
 
 
 class Claims:
@@ -86,8 +88,10 @@ class Claims:
         recent = takewhile(lambda claim: claim[0] > position, reversed(self.entries))
         return (claim for claim in recent if claim[1] == store.definition.id and claim[2] == name)
 
-    def violation(self, store: TableStore, writes: Writes, keys: IndexKeys | None) -> Error | None:
-        """Like `constraints.newest_violation`, for a table with functional indexes."""
+    def violation(
+        self, store: TableStore, writes: Writes, keys: IndexKeys | None, parts: Parts | None = None
+    ) -> Error | None:
+        """Like `constraints.newest_violation`, for a table with functional indexes. Staged writes have `parts`."""
         if keys is None or keys.position < self.floor or any(self._since(keys.position, store, None)):
             return ConflictError(
                 f"the indexes of table {store.name} changed while this transaction was committing",
@@ -96,40 +100,44 @@ class Claims:
             )
         for index in store.checked_indexes:
             if isinstance(index, ComputedIndex) and index.is_functional:
-                error = self._clash(index, writes, keys)
+                error = self._clash(index, keys.position, [(writes, keys)] if parts is None else parts())
             else:
                 error = constraints.newest_violation(store, writes, (index,))
             if error is not None:
                 return error
         return None
 
-    def _clash(self, index: ComputedIndex, writes: Writes, keys: IndexKeys) -> Error | None:
+    def _clash(self, index: ComputedIndex, checked: int, batches: Iterable[tuple[Writes, IndexKeys]]) -> Error | None:
         """Compare the changed keys of an entry with the claims that its origin has not seen."""
         store = index.store
         concurrent = {
             key: value
-            for position, _, _, rows, values in self._since(keys.position, store, index.name)
+            for position, _, _, rows, values in self._since(checked, store, index.name)
             for key, value in zip(rows, values, strict=True)
             if store.touched.get(key, (0,))[0] == position  # A later change of the row has its own claim.
         }
         if not concurrent:
             return None
-        own = {
-            inputs: value
-            for key, value in keys.claimed.get(index.name, {}).items()
-            if not index.is_null(value)
-            and (inputs := _inputs(index, writes.get(key))) != _inputs(index, store.newest(key))
-        }
-        # A row with the same inputs as a written row counts as having that row's key.
-        others = (own.get(_inputs(index, store.newest(key)), value) for key, value in concurrent.items())
-        distinct = dict.fromkeys(own.values())
-        if not isinstance(index, ExclusionIndex):
-            return next((constraints.unique_violation(store, index, one) for one in others if one in distinct), None)
-        excluding = ConflictSet(index.comparison)
-        for value in distinct:
-            excluding.add(value)
-        clashes = ((value, other) for other in others for value in excluding.conflicting(other))
-        return next((constraints.exclusion_violation(index, *clash) for clash in clashes), None)
+        return next(filter(None, (_clash_with(index, *batch, concurrent) for batch in batches)), None)
+
+
+def _clash_with(index: ComputedIndex, writes: Writes, keys: IndexKeys, concurrent: dict[Key, Any]) -> Error | None:
+    store = index.store
+    own = {
+        inputs: value
+        for key, value in keys.claimed.get(index.name, {}).items()
+        if not index.is_null(value) and (inputs := _inputs(index, writes.get(key))) != _inputs(index, store.newest(key))
+    }
+    # A row with the same inputs as a written row counts as having that row's key.
+    others = (own.get(_inputs(index, store.newest(key)), value) for key, value in concurrent.items())
+    distinct = dict.fromkeys(own.values())
+    if not isinstance(index, ExclusionIndex):
+        return next((constraints.unique_violation(store, index, one) for one in others if one in distinct), None)
+    excluding = ConflictSet(index.comparison)
+    for value in distinct:
+        excluding.add(value)
+    clashes = ((value, other) for other in others for value in excluding.conflicting(other))
+    return next((constraints.exclusion_violation(index, *clash) for clash in clashes), None)
 
 
 def _inputs(index: ComputedIndex, row: Row | None) -> bytes:

@@ -104,7 +104,12 @@ class HistorySummary:
     def to_wire(self) -> list[Any]:
         """Encode a copy for the codec."""
         *simple, ranges, changed_at, deleted_at = astuple(self)
-        return [*simple, [[at, table, *keys] for at, table, keys in ranges], [*changed_at.items()], [*deleted_at.items()]]
+        return [
+            *simple,
+            [[at, table, *keys] for at, table, keys in ranges],
+            [*changed_at.items()],
+            [*deleted_at.items()],
+        ]
 
     @staticmethod
     def from_wire(packed: Any) -> "HistorySummary":

@@ -5,21 +5,30 @@ identified by id and shape, so all nodes abort an entry that a DROP or ALTER inv
 transaction also includes its read set. Waivers name the values of foreign keys that certification does not check (R1).
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from itertools import islice
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.sharing import BATCH_ROWS
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, Waivers
-from exdbsql.engine.txn.index_keys import IndexKeys
+from exdbsql.engine.txn.history_summary import KeyRange
+from exdbsql.engine.txn.index_keys import IndexKeys, Writes
 from exdbsql.engine.txn.moved_rows import MovingWrites
 from exdbsql.engine.txn.serialized_read_set import SerializedReads, reads_from_wire
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.long_arrays import unpack_changes
+
+
+class Staged(NamedTuple):
+    """Describes writes that came in parts and may exceed memory (R17). `claims` yields batches with their index keys."""
+
+    key_range: KeyRange
+    has_deletions: bool
+    claims: Callable[[], Iterable[tuple[Writes, IndexKeys]]]
 
 
 class TableWrites:
@@ -29,14 +38,16 @@ class TableWrites:
         table_id, shape: which table, and which form of it, the rows are for.
         rows: key -> new row, or None if the row is deleted; in the order of the transaction's writes.
         keys: their keys in functional indexes; None without such indexes, or below feature level 3.
+        staged: None unless the rows came in parts. Their claims are not in `keys` then.
     """
 
     # No named tuples, here and below: every node makes them for each commit, and of these the interpreter makes each.
-    __slots__ = ("keys", "rows", "shape", "table_id")
+    __slots__ = ("keys", "rows", "shape", "staged", "table_id")
 
     def __init__(
-        self, table_id: int, shape: str, rows: Mapping[Key, Row | None], keys: IndexKeys | None = None
+        self, table_id: int, shape: str, rows: Writes, keys: IndexKeys | None = None, staged: Staged | None = None
     ) -> None:
+        self.staged = staged
         self.keys = keys
         self.table_id = table_id
         self.shape = shape

@@ -104,7 +104,7 @@ def test_nodes_agree_and_their_indexes_have_their_own_keys(seeds):
 @pytest.mark.parametrize(
     ("rule", "broken"),
     [
-        ("engine.txn.claims.Claims.violation", lambda _, store, rows, keys: constraints.newest_violation(store, rows)),
+        ("engine.txn.claims.Claims.violation", lambda _, store, rows, *keys: constraints.newest_violation(store, rows)),
         ("engine.txn.claims.Claims.remember", lambda *_: None),
         ("engine.ddl.ddl_commits._check_unchanged", lambda *_: None),
         ("schema.base.outside_data.matches", lambda stamp: True),
