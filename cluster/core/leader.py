@@ -434,7 +434,7 @@ class Leader:
         if p.state == SNAPSHOT:
             self._feed_snapshot(to, p)
             return
-        if (p.next <= log.base_index and p.next <= log.base_index - len(self.backlog)) or (
+        if (p.next <= log.base_index and not self._may_use_backlog(p)) or (
             p.next == 1 and log.last_index and to in c.begin_elsewhere
         ):
             if c.membership.leaving:
@@ -546,6 +546,12 @@ class Leader:
     def _served(self) -> list[Progress]:
         """The connected followers, and those that have lost their connection during or just after a snapshot."""
         return [p for i, p in self.progress.items() if i in self.core.present or p.snapshot_bytes()]
+
+    def _may_use_backlog(self, p: Progress) -> bool:
+        """A durable node that recovers without a snapshot would hold the whole backlog in memory."""
+        c = self.core
+        is_unfit = c.config.durable and p.recovering and not p.taken_bytes
+        return p.next > c.log.base_index - len(self.backlog) and not is_unfit
 
     def keep_backlog(self, last: int) -> None:
         """Keep the needed entries up to `last`, before the log drops them.

@@ -59,8 +59,8 @@ def node_checkpoint(backup: BackupFile, params: ClusterParams, schema: Dictionar
 
 
 def saved_state(backup: BackupFile, params: ClusterParams, cluster_id: int) -> Saved:
-    """The replicated state for an in-memory node."""
-    snapshot = SnapshotData(_INDEX, _TERM, _configuration(params), tuple(_snapshot(backup)))
+    """The replicated state for an in-memory node. The backup must stay open until the node has read it."""
+    snapshot = SnapshotData(_INDEX, _TERM, _configuration(params), _snapshot(backup))
     return Saved(_TERM, NOBODY, 0, snapshot, (), _INDEX, cluster_id)
 
 

@@ -20,7 +20,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.node_local_rows import UNKNOWN_TABLE
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
-from exdbsql.replication.local_changes import LocalChange, script_of
+from exdbsql.replication.local_changes import LocalChange, StreamedChanges, script_of
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.disk_sync import make_folder, sync_file, sync_folder
 from exdbsql.schema.base.stored_names import without_prefixes
@@ -97,7 +97,7 @@ def save_replicated(engine: Engine, folder: Path) -> Path | None:
         OperationalError: the file cannot be written.
     """
     stores = [store for store in engine.tables.values() if store.kind is TableKind.REPLICATED and store.count()]
-    rows = chain.from_iterable(map(_all_rows, stores))
+    rows = StreamedChanges(lambda: chain.from_iterable(map(_all_rows, stores)))
     return write_script(folder, "rows", script_of(rows, engine.dictionary)) if stores else None
 
 
@@ -117,18 +117,21 @@ def report_doubtful(folder: Path | None, definitions: Dictionary, doubtful: list
 
 
 def _script_of_doubtful(doubtful: list[DoubtfulRows], definitions: Dictionary) -> Iterator[str]:
-    changes: list[LocalChange] = []
+    for store, _, writes in doubtful:
+        for key, row in (writes or {}).items():
+            if store.name == UNKNOWN_TABLE or (row is None and store.newest(key) is None):
+                yield f"-- Table {store.name or store.definition.id!r}, key {key!r}: {row or 'deleted'!r}"
+    yield from script_of(StreamedChanges(lambda: _doubtful_changes(doubtful)), definitions)
+
+
+def _doubtful_changes(doubtful: list[DoubtfulRows]) -> Iterator[LocalChange]:
     for store, _, writes in doubtful:
         if writes is None:
-            changes += _all_rows(store)
-            continue
-        for key, row in writes.items():
-            before = store.newest(key)
-            if store.name == UNKNOWN_TABLE or (row is None and before is None):
-                yield f"-- Table {store.name or store.definition.id!r}, key {key!r}: {row or 'deleted'!r}"
-            elif row != before:
-                changes.append(LocalChange(store, key, before, row))
-    yield from script_of(changes, definitions)
+            yield from _all_rows(store)
+        elif store.name != UNKNOWN_TABLE:
+            for key, row in writes.items():
+                if row != (before := store.newest(key)):
+                    yield LocalChange(store, key, before, row)
 
 
 def _all_rows(store: TableStore) -> Iterator[LocalChange]:

@@ -4,22 +4,28 @@ A change is a key with its original and current row; intermediate versions are n
 node. It identifies a row without a primary key by all of its values, and changes only one of several equal rows.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from itertools import islice
 from typing import Any
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.replication.replay_guards import without_side_effects
-from exdbsql.replication.replay_order import replay_order
+from exdbsql.replication.replay_order import Change, replay_order
 from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.value_size import room_behind
 
 LISTED = 20
 """So many changes are listed in an error."""
+
+ORDERED_BYTES = 16 << 20
+"""Changes of tables on disk are put in order in groups of this size."""
+_CHANGE_BYTES = 1000
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,10 +38,14 @@ class LocalChange:
     after: Row | None
 
     @property
+    def verb(self) -> str:
+        """The kind of the change."""
+        return "inserted" if self.before is None else "deleted" if self.after is None else "changed"
+
+    @property
     def line(self) -> str:
         """Describe the change in one line."""
-        verb = "inserted" if self.before is None else "deleted" if self.after is None else "changed"
-        return f"{self.store.name}: {verb} row {key_text(self.store, self.key)}"
+        return f"{self.store.name}: {self.verb} row {key_text(self.store, self.key)}"
 
     @property
     def statement(self) -> str:
@@ -55,6 +65,16 @@ class LocalChange:
         return f"UPDATE {quote_name(table.name)} SET {changed} WHERE {where};"
 
 
+class StreamedChanges:
+    """Changes that `read` produces again for each pass, so that they need not fit in memory."""
+
+    def __init__(self, read: Callable[[], Iterator[LocalChange]]) -> None:
+        self._read = read
+
+    def __iter__(self) -> Iterator[LocalChange]:
+        return self._read()
+
+
 def _insert_of(table: Table, row: Row) -> str:
     given = [(column, value) for column, value in zip(table.columns, row, strict=True) if column.generated is None]
     columns = quote_names(column.name for column, _ in given)
@@ -63,19 +83,50 @@ def _insert_of(table: Table, row: Row) -> str:
     return f"INSERT INTO {quote_name(table.name)} ({columns}){overriding} VALUES ({values});"
 
 
-def list_of(changes: Sequence[LocalChange]) -> str:
-    """The first changes, a line each."""
-    lines = [change.line for change in changes[:LISTED]]
-    if len(changes) > LISTED:
-        lines.append(f"… and {len(changes) - LISTED} more")
+def list_of(changes: Iterable[LocalChange], count: int) -> str:
+    """The first of `count` changes, a line each."""
+    lines = [change.line for change in islice(changes, LISTED)]
+    if count > LISTED:
+        lines.append(f"… and {count - LISTED} more")
     return "\n".join(lines)
 
 
-def script_of(changes: Iterable[LocalChange], dictionary: Dictionary) -> Iterator[str]:
-    """The statements of all changes, in an order in which they can run. They cause no further changes."""
-    listed = list(changes)
-    rows = [(change.store.definition, change.before, change.after) for change in listed]
-    return without_side_effects((listed[place].statement for place in replay_order(rows)), rows, dictionary)
+def script_of(changes: list[LocalChange] | StreamedChanges, dictionary: Dictionary) -> Iterator[str]:
+    """The statements of all changes, in an order in which they can run. They cause no further changes.
+
+    If the changes exceed one group, deletions precede updates and insertions, and foreign keys are checked at the end.
+    """
+    rest = iter(changes)
+    first = next(_groups(rest), [])
+    if next(rest, None) is None:
+        return without_side_effects(_in_order(first), _as_rows(first), dictionary)
+    examples = {(change.store, change.verb): change for change in changes}
+    verbs = [verb for verb in ("deleted", "changed", "inserted") if any(one == verb for _, one in examples)]
+    groups = _groups(change for verb in verbs for change in changes if change.verb == verb)
+    statements = (statement for group in groups for statement in _in_order(group))
+    return without_side_effects(statements, _as_rows(examples.values()), dictionary, is_ordered=False)
+
+
+def _groups(changes: Iterable[LocalChange]) -> Iterator[list[LocalChange]]:
+    """The rows of tables in memory do not count, because a group only refers to them."""
+    group, room = [], ORDERED_BYTES
+    for change in changes:
+        group.append(change)
+        if change.store.is_on_disk:
+            room = room_behind((change.before, change.after), room - _CHANGE_BYTES)
+        if room < 0:
+            yield group
+            group, room = [], ORDERED_BYTES
+    if group:
+        yield group
+
+
+def _in_order(group: list[LocalChange]) -> Iterator[str]:
+    return (group[place].statement for place in replay_order(_as_rows(group)))
+
+
+def _as_rows(changes: Iterable[LocalChange]) -> list[Change]:
+    return [(change.store.definition, change.before, change.after) for change in changes]
 
 
 def literal(value: Any, kind: SqlType) -> str:

@@ -13,16 +13,24 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import ONLY_CHECKS, ForeignKey, Table
 
 
-def without_side_effects(statements: Iterable[str], changes: Sequence[Change], dictionary: Dictionary) -> Iterator[str]:
-    """The `statements` of `changes`, between those that suspend triggers and foreign key actions if any would run."""
+def without_side_effects(
+    statements: Iterable[str], changes: Sequence[Change], dictionary: Dictionary, *, is_ordered: bool = True
+) -> Iterator[str]:
+    """The `statements`, between those that suspend triggers and foreign key actions if any would run.
+
+    Args:
+        changes: at least one change of each table and kind.
+        is_ordered: whether the order of the statements satisfies the foreign keys.
+    """
     names = sorted({table.name for table, _, _ in changes if table.name in dictionary.tables})
     replaced = sorted({table.name for table, before, _ in changes if before is not None})
     incoming = [reference for name in replaced for reference in dictionary.referencing(name)]
     triggers = [one for name in names for one in dictionary.triggers.get(name, ()) if one.firing != "disabled"]
-    if not triggers and all({key.on_delete, key.on_update} <= ONLY_CHECKS for _, key in incoming):
+    outgoing = [(table, key) for table in map(dictionary.table, names) for key in table.foreign_keys]
+    has_effects = triggers or any({key.on_delete, key.on_update} - ONLY_CHECKS for _, key in incoming)
+    if not has_effects and (is_ordered or not (incoming or outgoing)):
         yield from statements
         return
-    outgoing = [(table, key) for table in map(dictionary.table, names) for key in table.foreign_keys]
     firing = [(quote_name(t.relation), quote_name(t.name), t.firing.upper()) for t in triggers if t.firing != "origin"]
     yield "BEGIN;"
     yield "SET LOCAL session_replication_role = replica;"

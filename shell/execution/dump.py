@@ -10,6 +10,7 @@ from typing import Final
 
 from exdbsql.backup.file_format import REPLICATED, BackupFile, open_backup
 from exdbsql.backup.information import Progress
+from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.dbapi.connection import Connection
@@ -33,7 +34,7 @@ def write_dump(connection: Connection, write: Callable[[bytes], object], progres
             database = name if name in dictionary.databases else ""
             script = DumpScript(dictionary, database)
             _write_statements(write, script.before_rows())
-            for data in _rows(backup, script):
+            for data in _rows(backup, script, FileSpool(Path(folder))):
                 write(data)
             _write_statements(write, script.after_rows(dict(backup.manifest.sequences)))
     others = [other or info.database for other in sorted(dictionary.databases) if other != database]
@@ -50,19 +51,20 @@ def _write_statements(write: Callable[[bytes], object], statements: Iterable[str
         write(f"{statement}\n\n".encode())
 
 
-def _rows(backup: BackupFile, script: DumpScript) -> Iterator[bytes]:
+def _rows(backup: BackupFile, script: DumpScript, spool: FileSpool) -> Iterator[bytes]:
     """Replicated tables come in the order of the backup. The others wait until the tables that they reference are done."""
     tables = {table.id: table for table in script.tables}
     chunks = (unpack_tuples(chunk) for chunk, count in backup.chunks(REPLICATED) if count)
     for table_id, group in groupby(chunks, itemgetter(1)):
         if table_id in tables:
             yield from _copy(script, tables[table_id], (chunk[3] for chunk in group))
-    waiting: dict[int, list[bytes]] = defaultdict(list)
+    waiting: dict[int, list[int]] = defaultdict(list)
     for chunk, count in backup.chunks(backup.manifest.info.node_id):
         if count:
-            waiting[unpack_tuples(chunk)[1]].append(chunk)
+            waiting[unpack_tuples(chunk)[1]].append(len(spool))
+            spool.append(chunk)
     for table in script.tables:
-        yield from _copy(script, table, (unpack_tuples(chunk)[3] for chunk in waiting.pop(table.id, ())))
+        yield from _copy(script, table, (unpack_tuples(spool[at])[3] for at in waiting.pop(table.id, ())))
 
 
 def _copy(script: DumpScript, table: Table, batches: Iterable[Iterable[tuple[object, ...]]]) -> Iterator[bytes]:

@@ -22,3 +22,9 @@ class Paced(Cramped):
 
     timing: ClassVar = {**TIMING, "compact_bytes": 1500, "snapshot_pace_bytes": 1}
     piece_bytes = 20
+
+
+class Backlogged(Paced):
+    """Leaders keep all that a follower needs, in many pages. Interrupted snapshots expire soon."""
+
+    timing: ClassVar = {**Paced.timing, "compact_bytes": 600, "backlog_bytes": 1 << 20, "resume_ms": 1000}
