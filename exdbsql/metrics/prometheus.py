@@ -56,6 +56,12 @@ class _StatusCollector(Collector):
         add("ready", status.ready, "Whether the node has caught up and can write.")
         add("start_time_seconds", status.started_at, "When the database was opened, as Unix time.")
         add("memory_limit_bytes", status.memory_limit, "The memory limit for rows.")
+        add("table_budget_bytes", status.table_budget, "The memory beyond which tables move to disk.")
+        if (disk := status.disk) is not None:
+            add("disk_file_bytes", disk.file_bytes, "The size of the table files.")
+            add("disk_cache_bytes", disk.cache_bytes, "The memory for caches and write buffers of tables on disk.")
+            add("disk_cache_hits_total", disk.cache_hits, "Rows of tables on disk that the row cache supplied.")
+            add("disk_cache_misses_total", disk.cache_misses, "Rows of tables on disk that the row cache lacked.")
 
     def _sessions(self, status: Status) -> None:
         add, counters, connections = self._add, status.counters, status.connections
@@ -120,6 +126,9 @@ class _StatusCollector(Collector):
         add = partial(self._add, database=table.database, schema=table.schema, table=table.name, kind=table.kind)
         add("table_rows", table.rows, "The table's rows on this node.")
         add("table_memory_bytes", table.memory_bytes, "The estimated memory of the table and its indexes.")
+        if table.rows is not None:
+            add("table_on_disk", table.storage == "disk", "Whether this node keeps the table on disk.")
+        add("table_disk_bytes", table.disk_bytes, "The estimated size of the table on disk, before compression.")
         add("table_conflicts_total", table.conflicts, "Conflicts on the table that this node's sessions lost.")
         for member, rows in table.unshipped.items():
             add("table_unshipped_rows", rows, "Changed DISTRIBUTED rows that the member lacks.", member=str(member))

@@ -11,7 +11,11 @@ from exdbsql.backup.source import BackupSource
 from exdbsql.cluster.features import VERSION
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.durability.storage import Storage
+from exdbsql.engine.mvcc.disk.row_cache import cache_of
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.monitoring.query_text import HIDDEN
@@ -20,6 +24,7 @@ from exdbsql.monitoring.statistics import Statistics
 from exdbsql.monitoring.status_types import (
     ClusterStatus,
     ConnectionStatus,
+    DiskStatus,
     MemberStatus,
     QuorumStatus,
     Status,
@@ -87,6 +92,8 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         exchanges=exchanges,
         durable=database.storage is not None,
         memory_limit=database.engine.memory_limit,
+        table_budget=database.engine.placement.budget,
+        disk=_disk(database.engine.disk),
         cluster=cluster,
         tables=tuple(_tables(database, user)) if tables else (),
         connections=ConnectionStatus(
@@ -115,6 +122,8 @@ def may_read_statements(access: Access, user: str, role_id: int) -> bool:
 
 def estimated_bytes(store: TableStore) -> int:
     """The memory of a table's rows and index entries, extrapolated from a sample."""
+    if store.is_on_disk:
+        return store.size
     sample = store.sample(2 * SAMPLE_ROWS)
     if not sample:
         return 0
@@ -139,13 +148,30 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
         if not access.allows(user, ObjectKey("database", its_database), "CONNECT"):
             continue
         identity = its_database or database.name, schema, name, store.kind.value.lower()
+        place = "disk" if store.is_on_disk else "memory"
         if access.allows(user, ObjectKey("table", store.name), "SELECT"):
             conflicts = database.statistics.conflicts.get(store.definition.id, 0)
-            yield TableStatus(
-                *identity, store.count(), estimated_bytes(store), conflicts, unshipped.get(store.name, {})
-            )
+            figures = store.count(), estimated_bytes(store), conflicts, unshipped.get(store.name, {})
+            move = database.engine.placement.moves.get(store)
+            yield TableStatus(*identity, *figures, place, _disk_bytes(store), move and min(move.done, store.count()))
         else:
-            yield TableStatus(*identity, None, None, None, {})
+            yield TableStatus(*identity, None, None, None, {}, place, None)
+
+
+def _disk_bytes(store: TableStore) -> int | None:
+    if not isinstance(store, DiskStore):
+        return 0
+    try:
+        return sum(map(store.stored_bytes, {None, store.primary, *store.indexes.values()}))
+    except DiskError:  # The status must work while a file is damaged.
+        return None
+
+
+def _disk(disk: Disk) -> DiskStatus | None:
+    if not disk.is_open:
+        return None
+    cache = cache_of(disk)
+    return DiskStatus(disk.file_bytes(), disk.memory_bytes, max(cache.reads - cache.misses, 0), cache.misses)
 
 
 def _cluster(node: ClusterNode) -> ClusterStatus:

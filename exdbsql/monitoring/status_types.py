@@ -71,6 +71,9 @@ class TableStatus:
         kind: "replicated", "distributed" or "local".
         memory_bytes: an estimate from a sample of rows.
         unshipped: the changed rows of a DISTRIBUTED table that each other member lacks, by node id.
+        storage: "memory" or "disk", on this node.
+        disk_bytes: an estimate for its rows and index entries, before compression.
+        moved_rows: the progress of a move to the other place, or None.
     """
 
     database: str
@@ -81,6 +84,25 @@ class TableStatus:
     memory_bytes: int | None
     conflicts: int | None
     unshipped: dict[int, int]
+    storage: str = "memory"
+    disk_bytes: int | None = 0
+    moved_rows: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DiskStatus:
+    """The tables on disk.
+
+    Attributes:
+        file_bytes: the size of the table files, without those that only a checkpoint keeps.
+        cache_bytes: the memory for caches and write buffers.
+        cache_hits, cache_misses: the rows that were read by key from the cache of decoded rows, and past it.
+    """
+
+    file_bytes: int
+    cache_bytes: int
+    cache_hits: int
+    cache_misses: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,6 +177,8 @@ class Status:
         backup: the scheduled backups, if configured. Only superusers see the file name and the error.
         slow_statements: the most recent ones, newest first.
         exchanges: the scheduled exchanges.
+        table_budget: the bytes beyond which tables move to disk, or None if the database is not durable.
+        disk: None until something is on disk.
     """
 
     database: str
@@ -173,3 +197,5 @@ class Status:
     why_not_ready: str = ""
     backup: ScheduleStatus | None = None
     exchanges: tuple[ExchangeStatus, ...] = ()
+    table_budget: int | None = None
+    disk: DiskStatus | None = None

@@ -233,14 +233,16 @@ def _validate_constraint(dictionary: "Dictionary", table: Table, action: Validat
     return dictionary if made == table else with_table(dictionary, made)
 
 
-def _check_storage_setting(dictionary: "Dictionary", table: Table, action: StorageSetting) -> "Dictionary":
+def _set_storage(dictionary: "Dictionary", table: Table, action: StorageSetting) -> "Dictionary":
     if action.column is not None:
         column_of(table, action.column)
     indexes = [key.name for key in table.unique_keys] + [index.name for index in dictionary.indexes_of(table.name)]
     if action.index is not None and action.index not in indexes:
         message = f'index "{action.index}" for table "{table.name}" does not exist'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=did_you_mean(action.index, indexes))
-    return dictionary
+    if action.storage is None or action.storage == table.storage:
+        return dictionary
+    return with_table(dictionary, replace(table, storage=action.storage))
 
 
 def _drop_constraint(dictionary: "Dictionary", table: Table, action: DropConstraint) -> "Dictionary":
@@ -360,5 +362,5 @@ _ACTIONS: dict[type[AlterAction], Callable[..., "Dictionary"]] = {
     AddIdentity: alter_identity.add_identity,
     SetIdentity: alter_identity.set_identity,
     DropIdentity: alter_identity.drop_identity,
-    StorageSetting: _check_storage_setting,
+    StorageSetting: _set_storage,
 }

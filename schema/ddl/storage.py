@@ -1,12 +1,16 @@
-"""Reads the clauses that control PostgreSQL's physical storage. They cannot change a result, so they are not stored."""
+"""Reads the clauses that control PostgreSQL's physical storage.
 
-from typing import Final
+They cannot change a result. Only a table's parameter ``storage``, which PostgreSQL lacks, is stored.
+"""
+
+from typing import Final, cast, get_args
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import StorageSetting
+from exdbsql.schema.model.table import StorageOption
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS, COLLATION_HINT, is_collation
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.token_reader import TokenReader
@@ -18,17 +22,17 @@ _PARAMETERS: Final = (
 )  # fmt: skip
 
 
-def read_parameters(reader: TokenReader, *, any_name: bool = False) -> dict[str, str]:
+def read_parameters(reader: TokenReader, *, any_name: bool = False, of_table: bool = False) -> dict[str, str]:
     """Consume ``(name [= value], ...)``. Without `any_name`, an unknown name raises ProgrammingError 22023."""
     reader.expect_symbol("(")
-    found = [_read_parameter(reader, any_name)]
+    found = [_read_parameter(reader, any_name, of_table)]
     while reader.accept_symbol(","):
-        found.append(_read_parameter(reader, any_name))
+        found.append(_read_parameter(reader, any_name, of_table))
     reader.expect_symbol(")")
     return dict(found)
 
 
-def _read_parameter(reader: TokenReader, any_name: bool) -> tuple[str, str]:
+def _read_parameter(reader: TokenReader, any_name: bool, of_table: bool) -> tuple[str, str]:
     token = reader.peek()
     name = reader.name("a storage parameter")
     if name == "toast" and reader.accept_symbol("."):
@@ -43,17 +47,37 @@ def _read_parameter(reader: TokenReader, any_name: bool) -> tuple[str, str]:
         raise reader.not_supported("WITH CHECK OPTION", at=token)
     if name == "oids" and value not in ("false", "off", "0"):
         raise reader.not_supported("WITH OIDS", at=token)
-    if not (any_name or name in _PARAMETERS or name.startswith(("autovacuum_", "vacuum_"))):
+    known = (*_PARAMETERS, "storage") if of_table else _PARAMETERS
+    if not (any_name or name in known or name.startswith(("autovacuum_", "vacuum_"))):
         with reader.at(token):
-            code, hint = sqlstate.INVALID_PARAMETER_VALUE, did_you_mean(name, _PARAMETERS)
+            code, hint = sqlstate.INVALID_PARAMETER_VALUE, did_you_mean(name, known)
             raise ProgrammingError(f'unrecognized parameter "{name}"', sqlstate=code, hint=hint)
     return name, value
 
 
-def accept_parameters(reader: TokenReader) -> None:
-    """Consume an optional ``WITH (...)``."""
+def read_table_parameters(reader: TokenReader) -> StorageOption | None:
+    """Consume the parameters of a table, and return the value of ``storage`` or None."""
+    token = reader.peek()
+    value = read_parameters(reader, of_table=True).get("storage")
+    if value not in (None, *get_args(StorageOption)):
+        with reader.at(token):
+            raise ProgrammingError(
+                f'invalid value for enum option "storage": {value}',
+                sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
+                detail='Valid values are "auto", "memory", and "disk".',
+            )
+    return cast(StorageOption | None, value)
+
+
+def accept_table_parameters(reader: TokenReader) -> StorageOption:
+    """Consume an optional ``WITH (...)`` of a table, and return its storage option."""
     if reader.next_is("with", "oids"):
         raise reader.not_supported("WITH OIDS")
+    return (read_table_parameters(reader) if reader.accept("with") else None) or "auto"
+
+
+def accept_parameters(reader: TokenReader) -> None:
+    """Consume an optional ``WITH (...)`` of an index."""
     if reader.accept("with"):
         read_parameters(reader)
 
@@ -130,9 +154,14 @@ def read_table_setting(reader: TokenReader) -> StorageSetting | None:
     """Consume an optional storage action of ALTER TABLE."""
     if reader.accept("cluster", "on") or reader.accept("replica", "identity", "using", "index"):
         return StorageSetting(index=reader.name("an index name"))
+    if (following := reader.peek(1)) is not None and following.is_symbol("("):
+        if reader.accept("set"):
+            return StorageSetting(storage=read_table_parameters(reader))
+        if reader.accept("reset"):
+            return StorageSetting(storage="auto" if "storage" in read_parameters(reader, of_table=True) else None)
     fixed = (
         "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap",
         "replica identity default", "replica identity full", "replica identity nothing",
     )  # fmt: skip
     found = any(reader.accept(*words.split()) for words in fixed)
-    return StorageSetting() if found or accept_tablespace(reader, "set") or accept_parameter_change(reader) else None
+    return StorageSetting() if found or accept_tablespace(reader, "set") else None

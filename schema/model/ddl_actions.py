@@ -4,7 +4,7 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from exdbsql.schema.model.sequences import SequenceOptions
-from exdbsql.schema.model.table import Check, Column, ForeignKey, Identity, IndexDef, UniqueKey
+from exdbsql.schema.model.table import Check, Column, ForeignKey, Identity, IndexDef, StorageOption, UniqueKey
 from exdbsql.schema.model.triggers import Firing
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
@@ -161,10 +161,11 @@ class DropIdentity:
 
 @dataclass(frozen=True, slots=True)
 class StorageSetting:
-    """An action without effect, such as ``SET STORAGE`` or ``CLUSTER ON``. The column or index must exist."""
+    """An action such as ``SET STORAGE`` or ``CLUSTER ON``. The column or index must exist. Only `storage` has an effect."""
 
     column: str | None = None
     index: str | None = None
+    storage: StorageOption | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,6 +22,7 @@ from exdbsql.schema.model.table import (
     OnCommit,
     ReferentialAction,
     Sequence,
+    StorageOption,
     Table,
     TableKind,
     UniqueKey,
@@ -50,10 +51,18 @@ def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: 
     indexes = list(indexes)
     lines += [_named_exclusion(index) for index in indexes if index.exclusion]
     body = ",\n    ".join(lines)
-    statements = [f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){ending};"]
+    statements = [
+        f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){storage_clause(table.storage)}{ending};"
+    ]
     if table.query is not None:
-        statements = [f"CREATE MATERIALIZED VIEW {quote_name(table.name)} (\n    {body}\n) AS {table.query};"]
+        head = f"CREATE MATERIALIZED VIEW {quote_name(table.name)} (\n    {body}\n)"
+        statements = [f"{head}{storage_clause(table.storage)} AS {table.query};"]
     return "\n".join(statements + [f"{create_index_sql(index)};" for index in indexes if not index.exclusion] + added)
+
+
+def storage_clause(storage: StorageOption) -> str:
+    """The WITH clause of a storage option, after a space. The default has none."""
+    return "" if storage == "auto" else f" WITH (storage = {storage})"
 
 
 def _split_constraints(table: Table) -> tuple[Table, list[str]]:

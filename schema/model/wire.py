@@ -32,7 +32,11 @@ from exdbsql.schema.types.type_names import parse_declared_type, parse_type, sto
 
 
 def table_to_wire(table: Table) -> list[Any]:
-    """id, name, kind, columns, primary key or None, uniques, checks, foreign keys; a materialized view's query and state."""
+    """id, name, kind, columns, primary key or None, uniques, checks, foreign keys; a materialized view's query and state.
+
+    The last fields are omitted where they have their defaults.
+    """
+    is_plain = table.enforces_references and table.storage == "auto"
     return [
         table.id,
         table.name,
@@ -42,8 +46,9 @@ def table_to_wire(table: Table) -> list[Any]:
         [_key_to_wire(key) for key in table.uniques],
         [[check.name, check.expression, *_validity(check)] for check in table.checks],
         [_foreign_key_to_wire(key) for key in table.foreign_keys],
-        *(() if table.query is None and table.enforces_references else (table.query, table.is_populated)),
-        *(() if table.enforces_references else (False,)),
+        *(() if table.query is None and is_plain else (table.query, table.is_populated)),
+        *(() if is_plain else (table.enforces_references,)),
+        *(() if table.storage == "auto" else (table.storage,)),
     ]
 
 
@@ -67,14 +72,14 @@ def is_text_for_released_clients(t: SqlType) -> bool:
 
 
 def table_for_released_clients(table: Table) -> Table:
-    """The table with the column types that released clients see."""
+    """The table with the column types and options that released clients see."""
     columns = tuple(
         replace(one, type=array_of(TEXT) if one.type.is_array else TEXT, domain=None)
         if is_text_for_released_clients(one.type)
         else one
         for one in table.columns
     )
-    return replace(table, columns=columns)
+    return replace(table, columns=columns, storage="auto")
 
 
 def _has_structure(t: SqlType) -> bool:
@@ -98,7 +103,7 @@ def type_from_wire(packed: Any) -> SqlType:
 def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
     """The table that `table_to_wire` gave; `types` are those of its dictionary."""
     table_id, name, kind, columns, primary_key, uniques, checks, foreign_keys, *materialized = packed
-    query, is_populated, *enforces_references = materialized or (None, True)
+    query, is_populated, *options = materialized or (None, True)
     return Table(
         id=int(table_id),
         name=_text(name),
@@ -110,7 +115,8 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
         foreign_keys=tuple(map(_foreign_key_from_wire, foreign_keys)),
         query=_or_none(query),
         is_populated=bool(is_populated),
-        enforces_references=all(enforces_references),
+        enforces_references=all(options[:1]),
+        storage=options[1] if options[1:] else "auto",
     )
 
 

@@ -48,6 +48,10 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
     memory = _size(sum(table["memory_bytes"] or 0 for table in status["tables"]))
     limit = f", limit {_size(status['memory_limit'])}" if status["memory_limit"] else ""
     yield "Tables", f"{len(status['tables'])}, about {memory}{limit}"
+    if disk := status.get("disk"):  # An older server lacks the fields about tables on disk.
+        reads = disk["cache_hits"] + disk["cache_misses"]
+        rate = f", hit rate {disk['cache_hits'] / reads:.0%}" if reads else ""
+        yield "On disk", f"{_size(disk['file_bytes'])}, cache {_size(disk['cache_bytes'])}{rate}"
     if status["backup"] is not None:
         yield "Last backup", _backup(status["backup"])
 
@@ -105,10 +109,17 @@ def _tables(status: Document) -> list[Document]:
             "memory": None if table["memory_bytes"] is None else _size(table["memory_bytes"]),
             "conflicts": table["conflicts"],
         }
+        if status.get("disk"):
+            row |= {"storage": _place(table), "disk": _size(table["disk_bytes"]) if table["disk_bytes"] else ""}
         if has_unshipped:
             row["unshipped"] = max(table["unshipped"].values(), default="")
         rows.append(row)
     return rows
+
+
+def _place(table: Document) -> str:
+    moved = table["moved_rows"]
+    return f"{table['storage']}" + ("" if moved is None else f", {moved / max(table['rows'], 1):.0%} moved")
 
 
 def _exchanges(exchanges: Sequence[Document]) -> Iterator[str]:

@@ -45,6 +45,7 @@ def _classes(source: CatalogSource) -> Rows:
         key, indexes = ObjectKey("table", name), source.table_indexes[name]
         yield _class_row(source, key, name, "r" if table.query is None else "m", len(table.columns)) | row(
             relhasindex=bool(indexes), relchecks=len(table.checks), relispopulated=table.is_populated,
+            reloptions=None if table.storage == "auto" else array([f"storage={table.storage}"]),
             reltuples=partial(sizes.row_count, name, None), relpages=partial(sizes.page_count, name, None),
         )  # fmt: skip
         for index in indexes:

@@ -21,6 +21,7 @@ from exdbsql.schema.base.stored_names import schema_of
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.printer import storage_clause
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
@@ -55,6 +56,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
     if statement.on_commit is not None:
         kind, ending = "TEMPORARY ", f" ON COMMIT {statement.on_commit.value}"
+    ending = storage_clause(statement.storage) + ending
     text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}){ending}"
     (made,) = parse_ddl(text, transaction.dictionary.all_types)
     transaction.execute_ddl(replace(made, role=session.settings.current_user))

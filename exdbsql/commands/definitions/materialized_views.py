@@ -23,6 +23,7 @@ from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.ddl_statements import CreateView
+from exdbsql.schema.model.printer import storage_clause
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.references import shown_text
 from exdbsql.schema.model.search_path import Names
@@ -78,7 +79,8 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     resolved, _ = resolved_ddl(f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}", session.names)
     (made,) = parse_ddl(resolved, session.dictionary.all_types)
     assert isinstance(made, CreateView)
-    return f"CREATE MATERIALIZED VIEW {quote_name(session.names.new(statement.name))} ({parts}) AS {made.view.query}"
+    name, storage = quote_name(session.names.new(statement.name)), storage_clause(statement.storage)
+    return f"CREATE MATERIALIZED VIEW {name} ({parts}){storage} AS {made.view.query}"
 
 
 def _execute(session: CommandSession, transaction: Transaction, text: str) -> None:

@@ -63,7 +63,7 @@ from exdbsql.schema.ddl.access import LOOKAHEAD, is_access_statement
 from exdbsql.schema.ddl.storage import accept_tablespace
 from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_commit
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model.table import OnCommit
+from exdbsql.schema.model.table import OnCommit, StorageOption
 from exdbsql.schema.types.sql_types import INTERVAL
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -206,6 +206,7 @@ class CreateTableAs:
     parts: tuple[str, ...]
     parameters: Parameters = field(default=None, repr=False)
     planned: Any = field(default=None, repr=False)
+    storage: StorageOption = "auto"
 
 
 @dataclass(frozen=True, slots=True)
@@ -541,7 +542,7 @@ def _create_table_as(reader: TokenReader) -> Control | None:
         if not reader.accept_symbol(")"):
             return None
     is_temporary |= name.startswith(f"{TEMPORARY_SCHEMA}.")
-    accept_storage(reader)
+    storage = accept_storage(reader)
     on_commit = (read_on_commit(reader) or OnCommit.PRESERVE_ROWS) if is_temporary else None
     accept_tablespace(reader)
     if not reader.accept("as"):
@@ -559,7 +560,9 @@ def _create_table_as(reader: TokenReader) -> Control | None:
     kind_word = "" if kind is None or is_temporary else kind.value.upper()
     name = name.removeprefix(f"{TEMPORARY_SCHEMA}.")
     query = reader.slice(start, end)
-    return CreateTableAs(kind_word, name, tuple(columns), if_not_exists, query, with_data, on_commit, parts)
+    return CreateTableAs(
+        kind_word, name, tuple(columns), if_not_exists, query, with_data, on_commit, parts, storage=storage
+    )
 
 
 def _dotted(reader: TokenReader, name: str) -> str:

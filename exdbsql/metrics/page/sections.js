@@ -6,7 +6,7 @@ const KINDS = ["replicated", "distributed", "local"];
 const NODE_COLUMNS = {
   Node: "", State: "", Address: "", Version: "", Rank: "number", Applied: "number", Lag: "number",
 };
-const TABLE_COLUMNS = { Name: "wrap", Rows: "number", Memory: "number", Conflicts: "number" };
+const TABLE_COLUMNS = { Name: "wrap", Rows: "number", Size: "number", Conflicts: "number" };
 const EXCHANGE_COLUMNS = {
   Schedule: "wrap", Exchange: "", State: "", Every: "number", "Last success": "",
   Rows: "number", Failures: "number", Conflicts: "number",
@@ -38,7 +38,7 @@ function clusterCards({ quorum, members, leader, term }) {
   ];
 }
 
-function nodeCards({ connections, tables, memory_limit }) {
+function nodeCards({ connections, tables, memory_limit, disk }) {
   const { active, waiting, idle_in_transaction } = connections;
   const states = `${active - waiting} active, ${waiting} waiting\n${idle_in_transaction} idle in transaction`;
   const total = (field) => tables.reduce((sum, one) => sum + (one[field] ?? 0), 0);
@@ -47,7 +47,14 @@ function nodeCards({ connections, tables, memory_limit }) {
   return [
     card("Connections", number(connections.total), states),
     card("Table memory", bytes(total("memory_bytes")), count(total("rows"), "row") + scope + limit),
+    ...(disk ? [diskCard(disk)] : []),
   ];
+}
+
+function diskCard({ file_bytes, cache_bytes, cache_hits, cache_misses }) {
+  const reads = cache_hits + cache_misses;
+  const rate = reads ? `\nHit rate ${Math.round((100 * cache_hits) / reads)}%` : "";
+  return card("Table files", bytes(file_bytes), `Cache ${bytes(cache_bytes)}${rate}`);
 }
 
 export const backupHasFailed = (backup) => (backup?.last_failure ?? 0) > (backup?.last_success ?? 0);
@@ -110,7 +117,9 @@ function tableCells(one, defaultDatabase) {
   if (one.rows === null) return [[...name, " ", badge("", "No SELECT privilege")], "", "", "", ""];
   const behind = Object.entries(one.unshipped).filter(([, rows]) => rows);
   const unshipped = behind.map(([node, rows]) => `${number(rows)} to node\u00a0${node}`).join(", ") || "0";
-  const figures = [number(one.rows), bytes(one.memory_bytes), number(one.conflicts)];
+  const figures = [number(one.rows), bytes(one.memory_bytes + one.disk_bytes), number(one.conflicts)];
+  if (one.storage === "disk") name.push(" ", badge("", "On disk"));
+  if (one.moved_rows !== null) name.push(" ", badge("", `${count(one.moved_rows, "row")} moved`));
   return [name, ...figures, one.kind === "distributed" ? unshipped : ""];
 }
 
