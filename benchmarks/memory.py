@@ -33,6 +33,7 @@ FROM generate_series({}, {}) g"""
 STANDALONE_ROWS = 1_000_000
 REPLICATED_ROWS = 100_000
 """The rows of one statement. A replicated transaction has a limited size."""
+IN_MEMORY = 'memory = "100%"\nstorage = "memory"\n'
 SETTLE_S = 3.0
 PATIENCE_S = 3600.0
 
@@ -40,7 +41,7 @@ PATIENCE_S = 3600.0
 class Nodes:
     """Durable servers that run the code of a source folder, or the installed one. The last node is measured."""
 
-    def __init__(self, folder: Path, count: int, source: Path | None) -> None:
+    def __init__(self, folder: Path, count: int, source: Path | None, settings: str = IN_MEMORY) -> None:
         self._folder, self._source, self._ports = folder, source, free_ports(2 * count)
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
         self.last = count - 1
@@ -49,7 +50,7 @@ class Nodes:
         for node in range(count):
             (folder / f"node{node}.toml").write_text(
                 f'[database]\nname = "bench"\nschema = "empty.sql"\nis_disk = true\nstate_dir = "state{node}"\n'
-                + ('memory = "100%"\n' if source is None else "")  # as `exdbsql serve FOLDER`; older versions lack it
+                + (settings if source is None else "")  # older versions lack these keys
                 + f'[sql]\nlisten = "127.0.0.1:{self._ports[node]}"\n'
                 + (f"[cluster]\nnodeId = {node}\nnodes = [{members}]\n" if count > 1 else "")
             )
@@ -60,14 +61,31 @@ class Nodes:
         command = [*path, sys.executable, "-m", "exdbsql", "serve", "-c", str(config)]
         self._processes[node] = child(command, config.with_suffix(".log"))
 
+    def url(self, node: int) -> str:
+        return f"postgresql://exdb@127.0.0.1:{self._ports[node]}/bench"
+
+    def pid(self, node: int) -> int:
+        return self._processes[node].pid
+
+    def kill(self, node: int) -> None:
+        self._processes[node].kill()
+        self._processes[node].wait()
+
+    def peak_mb(self, node: int) -> float:
+        return int(Path(f"/proc/{self.pid(node)}/status").read_text().partition("VmHWM:")[2].split()[0]) * 1024 / 1e6
+
+    def stored_mb(self, node: int) -> float:
+        """The size of the data directory. A file with several names counts once."""
+        files = (path.stat() for path in (self._folder / f"state{node}").rglob("*"))
+        return sum({one.st_ino: one.st_size for one in files}.values()) / 1e6
+
     def connect(self, node: int, sql: str = "SELECT 1") -> psycopg.Connection:
         """Wait until the node runs `sql`."""
         end = time.monotonic() + PATIENCE_S
         while True:
             with ExitStack() as undo:
                 try:
-                    url = f"postgresql://exdb@127.0.0.1:{self._ports[node]}/bench"
-                    connection = undo.enter_context(psycopg.connect(url, autocommit=True))
+                    connection = undo.enter_context(psycopg.connect(self.url(node), autocommit=True))
                     connection.execute(sql)
                     undo.pop_all()
                     return connection
@@ -83,8 +101,7 @@ class Nodes:
 
     def restart_s(self, rows: int) -> float:
         """Kill the last node, and return the time until it answers again."""
-        self._processes[self.last].kill()
-        self._processes[self.last].wait()
+        self.kill(self.last)
         began = time.monotonic()
         self.start(self.last)
         with self.connect(self.last, "SELECT * FROM event WHERE id = 1") as connection:

@@ -44,6 +44,8 @@ SECTIONS = {
     "django": Section("django_requests.py", "--rounds 2"),
     "statements": Section("statements.py", "--rows 20000"),
     "memory": Section("memory.py", "--rows 20000"),
+    "disk": Section("disk.py", "--rows 20000 --scale 1 --rounds 1 --statement-rows 2000"),
+    "disk-cluster": Section("disk_cluster.py", "--megabytes 30 --scale 1"),
     "search": Section("search.py", "--rows 10000 --runs 20 --workloads jsonb exclusion"),
     "routines": Section("routines.py", "--rounds 1"),
     "embedded": Section("application.py --modes default,locks", "--orders 2000 --rounds 1"),
