@@ -16,6 +16,7 @@ from weakref import ref
 
 from exdbsql.engine.mvcc.atomic import first_of, last_of
 from exdbsql.engine.mvcc.batches import FIRST_BATCH, GROWTH, LARGEST_BATCH, rows_of_keys
+from exdbsql.engine.mvcc.disk.entry_keys import Resumption
 from exdbsql.engine.mvcc.entries import LONG_QUEUE, keys_of_bucket
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import Index
@@ -169,6 +170,8 @@ def read_range(
     last: bool,
 ) -> tuple[list[Any], Bound]:
     """See `Storage.read_range`."""
+    if type(near) is Resumption:
+        return near.read_range(store, view, index, near, far, reverse, with_keys, size, last)
     snapshot = view.snapshot
     rows = store._rows
     buckets = None if index.is_primary else index._buckets

@@ -47,9 +47,14 @@ def entry_keys(index: Index, stored_key: bytes, row: Row, value_of: Callable[[Ro
 
 
 class Resumption(tuple[Any, bool]):
-    """A bound among the rows of one value. As a `Bound`, it includes that whole value."""
+    """A bound among the rows of one value. As a `Bound`, it includes that whole value.
+
+    Attributes:
+        read_range: continues the read on disk, if the table has moved to memory meanwhile.
+    """
 
     position: bytes
+    read_range: Callable[..., tuple[list[Any], Bound]]
 
 
 def encode_bounds(index: Index, start: Bound, stop: Bound) -> tuple[bytes, bytes]:

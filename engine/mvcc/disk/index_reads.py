@@ -88,7 +88,7 @@ def read_range(
     rest = None
     if len(found) >= size and not last:
         rest = Resumption((index.entry_of(found[-1][2]), reverse))
-        rest.position = beyond(found[-1][0], reverse)
+        rest.position, rest.read_range = beyond(found[-1][0], reverse), read_range
     return list(map(_item if with_keys else _row, found)), rest
 
 
