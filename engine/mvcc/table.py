@@ -97,7 +97,6 @@ class TableStore(Shortcuts, Storage):
         _predecessor: the store that had the rows before they were all removed (:mod:`exdbsql.engine.mvcc.history`).
         _contents: its data on disk, or None (:mod:`exdbsql.engine.mvcc.disk`).
         _moved_at: the version of a move between memory and disk, until its old place is freed.
-        _borrowers: the stores that read its index entries (:mod:`exdbsql.engine.mvcc.borrowed_store`).
         inheritance: the result of `inherit`, until the schema change is installed.
         _scans: lists that scans have made (:mod:`exdbsql.engine.mvcc.scan_cache`), or None.
         _scan_changes: what commits have changed since, all of it after the version `_changes_from`.
@@ -133,7 +132,6 @@ class TableStore(Shortcuts, Storage):
 
     __slots__ = (
         "__weakref__",
-        "_borrowers",
         "_chains",
         "_changes_from",
         "_contents",
@@ -205,7 +203,6 @@ class TableStore(Shortcuts, Storage):
         self._has_gone = False
         self._contents: Any = None
         self._moved_at: int | None = None
-        self._borrowers: weakref.WeakSet[TableStore] = weakref.WeakSet()
         self._swept_floor = -1
         self._predecessor: TableStore | None = None
         self.inheritance: Inheritance | None = None

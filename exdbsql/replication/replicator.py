@@ -21,7 +21,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import ENTRY_INDEX_KEYS, LOCK_EPOCHS
+from exdbsql.cluster.features import ENTRY_INDEX_KEYS, LEVEL_3_DDL, LOCK_EPOCHS
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import Origin
@@ -58,6 +58,7 @@ from exdbsql.schema.errors import (
     Error,
     NoQuorumError,
 )
+from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types import codec
 
@@ -356,7 +357,7 @@ class Replication:
             if locks is not None and locks.epoch is not None and self.node.feature_level < LOCK_EPOCHS:
                 self.prefer_level(LOCK_EPOCHS)
             if not self._engine.sends_keys:
-                self._prefer_index_keys(transaction)
+                self._activate_features(transaction)
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
             if ahead is not None and prepared.definitions is None and ahead.arrived():
                 command = codec.pack(ahead.command(token, prepared.write_set))
@@ -386,13 +387,17 @@ class Replication:
     def rehearse(self, transaction: Transaction) -> None:
         """See `rehearse_commit`."""
         if self._detachment is None:
-            self._prefer_index_keys(transaction)
+            self._activate_features(transaction)
             rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
 
-    def _prefer_index_keys(self, transaction: Transaction) -> None:
+    def _activate_features(self, transaction: Transaction) -> None:
         """The state machine learns of an activation only with the next entry, so the engine is told here."""
         if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
             self.prefer_level(ENTRY_INDEX_KEYS)
+        if (catalog := transaction.catalog) is not None and any(
+            new and new.storage != "auto" for _, new in changed_tables(catalog.base, catalog.dictionary)
+        ):
+            self.node.require_level(LEVEL_3_DDL, "the storage parameter of a table")
         self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
 
     def prefer_level(self, level: int) -> None:

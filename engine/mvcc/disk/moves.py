@@ -147,4 +147,4 @@ class MoveToMemory(Move):
 def is_settled(store: TableStore) -> bool:
     """Whether no build follows a table, and no snapshot reads an earlier place or generation of it."""
     has_past = store._predecessor is not None or (isinstance(store, DiskStore) and bool(store._contents.past))
-    return not (has_past or store._journals or store._borrowers or store._moved_at is not None)
+    return not (has_past or store._journals or store._moved_at is not None)
