@@ -18,6 +18,7 @@ from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.index_keys import CostlyKeys
+from exdbsql.engine.txn.large.publication import preparing
 from exdbsql.engine.txn.moved_rows import with_guessed_origins
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
@@ -82,6 +83,11 @@ class Database(EngineState):
             ConflictError, IntegrityError: as ``Transaction.commit`` says.
             InternalError: it changed replicated tables and the database is in a cluster.
         """
+        if transaction.has_spilled:
+            transaction.has_spilled = False
+            with preparing(self, commits.changes_of(transaction)):
+                self.commit_locally(transaction)
+            return
         if transaction.catalog is not None:
             if self.in_cluster:
                 raise InternalError("DDL in a cluster must use the replicated log")

@@ -1,6 +1,7 @@
 """What all tests share: those that run long wait until asked for, property tests draw the same values in every run, and no two tests that
 run at the same time use the same ports."""
 
+import dataclasses
 import gc
 import os
 import signal
@@ -12,6 +13,7 @@ from hypothesis import settings
 
 import exdbsql  # noqa: F401 - before the folder of that name beside this file can be taken for it
 from exdbsql.engine.placement import settings as storage_settings
+from exdbsql.engine.txn.large import spilling
 
 HERE = Path(__file__).parent
 # Behind the package, which tests/exdbsql must not hide. examples/ is no package either: the tests use its modules as a reader would.
@@ -39,6 +41,9 @@ settings.load_profile("reproducible")  # --hypothesis-profile on the command lin
 
 if IS_ON_DISK := os.environ.get("EXDBSQL_TEST_STORAGE") == "disk":
     storage_settings.DEFAULT = storage_settings.StorageSettings("disk", cache=1 << 20)
+if spill_bytes := os.environ.get("EXDBSQL_TEST_SPILL_BYTES"):
+    storage_settings.DEFAULT = dataclasses.replace(storage_settings.DEFAULT, spill=int(spill_bytes))
+    spilling.UNMEASURED_ROWS = 0
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

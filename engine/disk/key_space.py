@@ -47,6 +47,11 @@ class KeySpace:
         self._prefix, self._end = prefix_of(number), prefix_of(number + 1)
         self._frozen: Cursor | None = None
 
+    @property
+    def is_frozen(self) -> bool:
+        """Whether it reads the state of an earlier moment."""
+        return self._frozen is not None
+
     def get(self, key: bytes) -> bytes | None:
         """Return the value of a key, or None."""
         value: bytes | None = None if self._frozen else self.disk.rocks.get(self._prefix + key)

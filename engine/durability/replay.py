@@ -10,8 +10,10 @@ from exdbsql.engine.ddl.definitions import install_schema_change
 from exdbsql.engine.ddl.in_doubt_commits import prepare_with_ddl_again
 from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.durability.gathering import Gathering
-from exdbsql.engine.log.redo import take_in
+from exdbsql.engine.durability.logged_parts import LoggedParts, Parts
+from exdbsql.engine.log.redo import SPILLED, take_in
 from exdbsql.engine.mvcc.empty_stack import with_room
+from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import KeyDots, StoreDots
 from exdbsql.engine.mvcc.versions import Row
@@ -57,7 +59,7 @@ class Replay:
     def play_all(self, records: Iterable[Sequence[Any]]) -> None:
         """Like `play`. Consecutive changes of rows are published together."""
         try:
-            for kind, *parts in records:
+            for kind, *parts in filter(None, map(LoggedParts(self._database.disk).join, records)):
                 if kind not in ("row", "rows", "sequence"):
                     self._gathering.publish()
                 self._kinds[kind](*parts)
@@ -78,10 +80,10 @@ class Replay:
         with database.commit_lock:
             if isinstance(ddl, bytes):
                 return with_room(
-                    lambda: prepare_with_ddl_again(database, ResolvedDdl.from_bytes(ddl), _written(changes))
+                    lambda: prepare_with_ddl_again(database, ResolvedDdl.from_bytes(ddl), self._written(changes))
                 )
             if ddl:
-                return with_room(partial(text_ddl.prepare_again, database, ddl, _written(changes)))
+                return with_room(partial(text_ddl.prepare_again, database, ddl, self._written(changes)))
             made = self._changes(changes)
             prepared = PreparedCommit(WriteSet(0, ()), made)
             prepared.reserved_in = reserve(made, prepared, database.links)
@@ -94,7 +96,7 @@ class Replay:
         self._gathering.add(self._store(table_id), (key,), (row,))
 
     def _rows(self, _: int, changes: Sequence[Any], dots: Sequence[Any], merges: Sequence[Any] = ()) -> None:
-        if not (dots or merges):
+        if not (dots or merges or any(keys == SPILLED for _, keys, _ in changes)):
             for table_id, keys, rows in changes:
                 self._gathering.add(self._store(table_id), keys, rows)
             return
@@ -112,7 +114,7 @@ class Replay:
             parts = [self._parts.pop((resolved.rehearsal, number)) for number in range(sum(resolved.parts))]
             resolved = with_parts(resolved, parts)
         with database.commit_lock:
-            schema_change = prepare_schema_change(database, resolved, _written(changes))
+            schema_change = prepare_schema_change(database, resolved, self._written(changes))
             install_schema_change(database, schema_change)
         self._publish(self._changes(changes), self._dots(dots))
 
@@ -120,7 +122,7 @@ class Replay:
         self, _: int, texts: Sequence[str], sequences: Sequence[Any], changes: Sequence[Any], dots: Sequence[Any]
     ) -> None:
         with self._database.commit_lock:
-            text_ddl.replay_record(self._database, texts, sequences, _written(changes))
+            text_ddl.replay_record(self._database, texts, sequences, self._written(changes))
         self._publish(self._changes(changes), self._dots(dots))
 
     def _sequence(self, sequence_id: int, upcoming: int) -> None:
@@ -144,7 +146,13 @@ class Replay:
         self._database.exchange.install_again(operation, dict(first_dots))
 
     def _changes(self, changes: Sequence[Any]) -> Changes:
-        return [(store := self._store(one), rows_by_key(keys, rows, store)) for one, keys, rows in changes]
+        return [(store := self._store(one), self._writes(keys, rows, store)) for one, keys, rows in changes]
+
+    def _written(self, changes: Sequence[Any]) -> Written:
+        return {table_id: self._writes(keys, rows) for table_id, keys, rows in changes}
+
+    def _writes(self, keys: Any, rows: Any, store: TableStore | None = None) -> Writes:
+        return rows.writes(store) if isinstance(rows, Parts) else rows_by_key(keys, rows, store)
 
     def _dots(self, dots: Sequence[Any]) -> list[StoreDots]:
         made: list[StoreDots] = []
@@ -158,7 +166,3 @@ class Replay:
         with database.commit_lock:
             database.publish(changes, database.head[1], dots)
             database.prune_locked()
-
-
-def _written(changes: Sequence[Any]) -> Written:
-    return {table_id: rows_by_key(keys, rows) for table_id, keys, rows in changes}

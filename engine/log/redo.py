@@ -8,6 +8,7 @@ logged as its result (:mod:`exdbsql.engine.txn.resolved_ddl`). Each record is on
     ["rows", position, changes, dots, merges]                   a commit or a completed exchange
     ["resolved", position, resolved DDL, changes, dots]         DDL and the rows of its transaction
     ["part", position, key, number, chunk]                      computed values of a later "resolved" record
+    ["spill", position, number, is first, part]                 rows of a later record in the same segment
     ["sequence", id, next value]
     ["tombstones", position, table id, vector]                  removal of the covered tombstones
     ["shipped", position, operation, source, tables]            a prepared exchange
@@ -17,15 +18,18 @@ logged as its result (:mod:`exdbsql.engine.txn.resolved_ddl`). Each record is on
 
 `position` is the replicated log position that precedes the change. A change is ``[table id, keys, rows]``, with None
 for a deleted row. In the "rows" record of a standalone database without dots, a large change without deletions is
-``[table id, BY_COLUMN, batches]`` (:mod:`exdbsql.schema.types.column_batches`).
+``[table id, BY_COLUMN, batches]`` (:mod:`exdbsql.schema.types.column_batches`). Spilled writes are
+``[table id, SPILLED, [number, count]]``. Their parts have no effect without that record.
 
 Temporary tables are not logged. On a cluster node, replicated tables are stored by the replicated log instead.
 """
 
-from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
 from exdbsql.engine.log.wal import WriteAheadLog
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, StoreDots, merged
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.model.table import TableKind
@@ -35,6 +39,10 @@ from exdbsql.schema.types.long_arrays import unpack_changes
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
+
+SPILLED: Final = 3
+_UNSYNCED_PARTS: Final = 32
+"""The sync of another commit must not have to write more."""
 
 LoggedChanges: TypeAlias = "Sequence[tuple[TableStore, Mapping[Key, Row | None]]]"
 Vector: TypeAlias = Mapping[int, int]
@@ -47,6 +55,7 @@ class LoggedDatabase(Protocol):
 
     head: tuple[int, int]
     in_cluster: bool
+    sends_keys: bool
 
 
 class Redo:
@@ -63,6 +72,7 @@ class Redo:
         self._log = log
         self.written = 0
         self.sequences_end = 0
+        self._ahead: dict[int, int] = {}  # by number, the segment that has all its parts
 
     def keeps(self, store: "TableStore") -> bool:
         """Whether changes of this table are written here."""
@@ -91,14 +101,45 @@ class Redo:
                 for store, vector, floor, gone in merges
             ]
             by_column = self._by_column and not (merges or any(keyed for _, keyed in dots))
-            self._write(["rows", position, changes_to_wire(kept, by_column), _dots(dots), more])
+            self._write(["rows", position, self.with_parts(kept, by_column), _dots(dots), more])
         return True
 
     def definitions(self, resolved: bytes, changes: LoggedChanges, dots: Sequence[StoreDots]) -> bool:
         """Log DDL and its rows, which have the final ids of their tables. Return True, like `rows`."""
         kept = [(store, writes) for store, writes in changes if not store.definition.is_temporary]
-        self._write(["resolved", self._database.head[1], resolved, changes_to_wire(kept), _dots(dots)])
+        self._write(["resolved", self._database.head[1], resolved, self.with_parts(kept), _dots(dots)])
         return True
+
+    @property
+    def is_logging_parts(self) -> bool:
+        """Whether a new segment would make a commit log its parts again, under the commit lock."""
+        return bool(self._ahead)
+
+    @contextmanager
+    def parts_ahead(self, changes: LoggedChanges, commit_lock: AbstractContextManager[Any]) -> Iterator[None]:
+        """Log the parts of spilled writes for the commit in the block. The caller holds no lock."""
+        spilled = spilled_of(self._database, [change for change in changes if self.keeps(change[0])])
+        try:
+            for number, writes in spilled.items():
+                self._ahead[number] = self.segment
+                for count, record in enumerate(part_records(self._database.head[1], number, writes), 1):
+                    with commit_lock:
+                        self._log.append(record)
+                    if not count % _UNSYNCED_PARTS:
+                        self._log.sync()
+            yield
+        finally:
+            for number in spilled:
+                self._ahead.pop(number, None)
+
+    def with_parts(self, changes: LoggedChanges, by_column: bool = False) -> list[Any]:
+        """Return `changes_to_wire`, after logging those parts that the segment lacks."""
+        spilled = spilled_of(self._database, changes)
+        for number, writes in spilled.items():
+            if self._ahead.get(number) != self.segment:
+                for record in part_records(self._database.head[1], number, writes):
+                    self._append(record)
+        return changes_to_wire(changes, by_column, bool(spilled))
 
     def part(self, key: bytes, number: int, chunk: bytes) -> None:
         """Log computed values ahead of their DDL, whose record must be in the same `segment`."""
@@ -145,10 +186,24 @@ def _pairs(mapping: Mapping[int, int]) -> list[tuple[int, int]]:
     return list(mapping.items())
 
 
-def changes_to_wire(changes: LoggedChanges, by_column: bool = False) -> list[Any]:
+def spilled_of(database: LoggedDatabase, changes: LoggedChanges) -> dict[int, SpilledWrites]:
+    """Return by number the writes that are logged in parts, which needs feature level 3."""
+    if database.in_cluster and not database.sends_keys:
+        return {}
+    return {writes.rows.number: writes for _, writes in changes if type(writes) is SpilledWrites}
+
+
+def part_records(position: int, number: int, writes: SpilledWrites) -> Iterator[bytes]:
+    """Yield the "spill" records of some writes."""
+    return (pack(["spill", position, number, not at, part]) for at, part in enumerate(writes.parts()))
+
+
+def changes_to_wire(changes: LoggedChanges, by_column: bool = False, in_parts: bool = False) -> list[Any]:
     """Changes as the records have them."""
     return [
-        [store.definition.id, BY_COLUMN, pack_batches(writes if store.key_of is None else None, writes.values())]
+        [store.definition.id, SPILLED, [writes.rows.number, len(writes)]]
+        if in_parts and type(writes) is SpilledWrites
+        else [store.definition.id, BY_COLUMN, pack_batches(writes if store.key_of is None else None, writes.values())]
         if by_column and suits_columns(len(writes), len(store.definition.columns)) and all(writes.values())
         else [store.definition.id, list(writes), list(writes.values())]
         for store, writes in changes

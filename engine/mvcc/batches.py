@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from itertools import chain
 from typing import Final
 
-from exdbsql.engine.mvcc.storage import Storage
+from exdbsql.engine.mvcc.storage import Storage, Writes
 from exdbsql.engine.mvcc.versions import Key, Row
 
 FIRST_BATCH: Final = 12
@@ -21,3 +21,8 @@ def rows_of_keys(store: Storage, keys: list[Key], snapshot: int) -> Iterable[Row
         return store.get_many(keys, snapshot)
     starts = range(0, len(keys), CACHED_ROWS)
     return chain.from_iterable(store.get_many(keys[at : at + CACHED_ROWS], snapshot) for at in starts)
+
+
+def batches_of(writes: Writes) -> Iterable[Writes]:
+    """Return spilled writes in bounded batches, and others as one."""
+    return writes.batches() if hasattr(writes, "batches") else (writes,)

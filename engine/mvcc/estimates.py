@@ -40,12 +40,16 @@ def estimate_value(store: "TableStore", index: Index, value: Any, overlay: Overl
 
 def own_with_value(overlay: Overlay, index: Index, value: Any) -> int:
     """Count the rows of a write buffer that have a value."""
+    if not isinstance(overlay.writes, dict):
+        return overlay.writes.estimate(index, (value, False), (value, True))
     own = overlay.entries(index).buckets.get(value)
     return 0 if own is None else count_keys([own])
 
 
 def own_in_range(overlay: Overlay, index: Index, start: Bound, stop: Bound) -> int:
     """Estimate the rows of a write buffer between two bounds."""
+    if not isinstance(overlay.writes, dict):
+        return overlay.writes.estimate(index, start, stop)
     return _in_range(overlay._entries(index, True), start, stop, True)
 
 

@@ -2,6 +2,8 @@
 
 `writes` maps a key to the new row, or to None for a deletion. A read searches a small buffer directly, and builds a
 private index over a larger one. From then on, writes only log their keys, and the next read updates the index.
+
+A buffer that is too large for memory *spills*: `writes` becomes a `SpilledWrites`, which has its own B-tree entries.
 """
 
 from collections.abc import Collection, Mapping
@@ -15,6 +17,7 @@ from exdbsql.engine.mvcc.sorted_set import Bound, within
 from exdbsql.engine.mvcc.versions import Key, Row
 
 if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
     from exdbsql.engine.mvcc.table import TableStore
 
 _SMALL: Final = 6
@@ -46,6 +49,7 @@ class Overlay:
     Attributes:
         store: the table.
         writes: see the module.
+        size: an upper estimate of the bytes of its rows, if the table counts them.
         rewritten: how often what the buffer held was written again or taken back. While that stays, new keys come
             behind the others, and nothing else has changed.
         indexed: the private indexes. While there are none, a caller may assign to `writes` directly.
@@ -53,22 +57,30 @@ class Overlay:
             once `indexed` does. Without it, a transaction that consumes a queue would take quadratic time.
     """
 
-    __slots__ = ("_log", "indexed", "rewritten", "skips", "store", "writes")
+    __slots__ = ("_log", "indexed", "rewritten", "size", "skips", "store", "writes")
 
     _log: list[Key]
     skips: dict[object, Any]
 
     def __init__(self, store: "TableStore") -> None:
         self.store = store
-        self.writes: dict[Key, Row | None] = {}
-        self.rewritten = 0
+        self.writes: dict[Key, Row | None] | SpilledWrites = {}
+        self.rewritten = self.size = 0
         self.indexed: dict[Index, OwnIndex] | None = None
+
+    @property
+    def is_spilled(self) -> bool:
+        """Whether the writes are on disk."""
+        return not isinstance(self.writes, dict)
 
     def put_many(self, rows: dict[Key, Any]) -> None:
         """Write many keys. The buffer takes ownership of the dictionary."""
         if self.indexed:
             self._log += rows
-        if writes := self.writes:
+        if not isinstance(writes := self.writes, dict):
+            self.rewritten += 1
+            writes.update(rows)
+        elif writes:
             for key, row in rows.items():
                 if key in writes:
                     self.rewritten += 1
@@ -79,6 +91,8 @@ class Overlay:
     def previous(self, keys: Collection[Key]) -> dict[Key, Row | None]:
         """What the buffer holds for some keys."""
         writes = self.writes
+        if not isinstance(writes, dict):
+            return writes.held(keys)
         return {} if writes.keys().isdisjoint(keys) else {key: writes[key] for key in keys if key in writes}
 
     def restore(self, keys: Collection[Key], previous: Mapping[Key, Row | None]) -> None:
@@ -87,8 +101,12 @@ class Overlay:
             self._log += keys
             self.skips.clear()
         self.rewritten += 1
-        for key in [key for key in keys if key not in previous]:
-            self.writes.pop(key, None)
+        added = [key for key in keys if key not in previous]
+        if isinstance(self.writes, dict):
+            for key in added:
+                self.writes.pop(key, None)
+        else:
+            self.writes.discard(added)
         self.writes.update(previous)
 
     def _entries(self, index: Index, in_order: bool) -> Any:
@@ -127,6 +145,8 @@ class Overlay:
             return [value] if self.writes.get(value) is not None else []
         if len(self.writes) <= _SMALL:
             return [key for key, row in self.writes.items() if row is not None and index.value_of(row) == value][:limit]
+        if not isinstance(self.writes, dict):
+            return self.writes.keys_with(index, value, limit)
         bucket = self._entries(index, False).buckets.get(value)
         return list(islice(bucket, limit)) if type(bucket) is dict else keys_of_bucket(bucket)
 
@@ -147,6 +167,10 @@ class Overlay:
                     entry = value if index.width == 1 or None not in value else index.order.entry(value)
                     if within(entry, start, stop):
                         add_to_bucket(found, entry, key)
+            return found
+        if not isinstance(self.writes, dict):
+            for key, row in self.writes.index_range(index, near, far, reverse, size):
+                add_to_bucket(found, index.entry_of(row), key)
             return found
         entries = self._entries(index, True)
         for entry in entries.ordered.batch(near, far, reverse, size):
@@ -174,6 +198,9 @@ class Overlay:
                         continue
                 found.append(row)
             return found
+        if not isinstance(writes, dict):
+            assert prefix is ALL_GROUPS, "short reads decline spilled writes"
+            return [row for _, row in writes.index_range(index, near, far, reverse, limit)]
         entries = self._entries(index, prefix is ALL_GROUPS)
         if prefix is ALL_GROUPS:
             buckets = entries.bucket_batch(near, far, reverse, limit)[0]
@@ -197,7 +224,7 @@ class Overlay:
         A later call resumes the search, so that a transaction passes each written key only once.
         """
         is_written = self.writes.__contains__
-        if len(self.writes) <= _SMALL or len(keys) <= _SMALL:
+        if len(self.writes) <= _SMALL or len(keys) <= _SMALL or self.is_spilled:
             return list(islice(filterfalse(is_written, keys), count))
         if not self.indexed:
             self._entries(index, False)

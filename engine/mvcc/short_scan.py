@@ -60,6 +60,8 @@ def read_short(
     rows = store._rows
     try:
         if store in own:
+            if type(own[store].writes) is not dict:
+                return None
             found = _with_writes(index, prefix, near, far, reverse, limit, version, own[store])
         elif prefix is ALL_GROUPS and index.is_primary and index.width == 1:
             if (

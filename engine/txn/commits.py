@@ -10,6 +10,7 @@ DISTRIBUTED tables. Certification cannot see those rows, so they must not change
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites, changed_among
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
@@ -188,7 +189,8 @@ def check_references(
     Raises:
         ConflictError, IntegrityError: as `check_commit`.
     """
-    for store, key in relied_on(links, changes):
+    referencing = (store for store, _ in changes for one in links.outgoing.get(store, ()) if one.parent.reserved)
+    for store, key in relied_on(links, changes) if next(referencing, None) is not None else ():
         if store.reserved.keys and store.reserved.key_taken(key, holder):
             raise constraints.pending_conflict(store, constraints.key_text(store, key))
     for store, writes in changes:
@@ -202,7 +204,7 @@ def check_references(
 
 def check_first_committer(store: TableStore, writes: Mapping[Key, Row | None], snapshot: int) -> None:
     """Raise ConflictError if another commit after `snapshot` changed one of the keys."""
-    if changed := store.changed_keys(snapshot, writes):
+    if changed := changed_among(store, snapshot, writes):
         raise constraints.write_conflict(store, changed[0], store.winner_of(changed[0]))
 
 
@@ -219,11 +221,16 @@ def changes_of(transaction: Transaction) -> Changes:
     return _in_remaining_tables(written, transaction)
 
 
-def _with_origins(transaction: Transaction, store: TableStore, writes: dict[Key, Row | None]) -> dict[Key, Row | None]:
+def _with_origins(
+    transaction: Transaction, store: TableStore, writes: Mapping[Key, Row | None]
+) -> Mapping[Key, Row | None]:
     database = transaction._database
     if database.in_cluster and store.kind is REPLICATED and not database.sends_keys:  # below feature level 3
         return writes
     origins = {key: origin for key, origin in transaction.origins.get(store, {}).items() if key != origin}
+    if isinstance(writes, SpilledWrites):
+        writes.origins = origins
+        return writes
     return MovingWrites(writes, origins) if origins else writes
 
 
@@ -254,7 +261,7 @@ def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[Ta
     Returns:
         The tables where something is reserved, for `release`.
     """
-    relied = relied_on(links, changes) if links else []
+    relied = list(dict.fromkeys(relied_on(links, changes))) if links else []
     stores = [store for store, _ in (*changes, *relied)]
     try:
         for store, key in relied:

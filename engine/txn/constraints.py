@@ -10,6 +10,8 @@ Three checks preserve constraint integrity (R1) under any interleaving:
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final
 
+from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.overlay import Overlay
@@ -169,7 +171,7 @@ def replaced_state_conflict() -> ConflictError:
     )
 
 
-def check_statement(overlay: Overlay, keys: list[Key], snapshot: int) -> None:
+def check_statement(overlay: Overlay, keys: Collection[Key], snapshot: int) -> None:
     """Check the rows that DDL has written under `keys` against all indexes except the primary key.
 
     Raises:
@@ -180,11 +182,12 @@ def check_statement(overlay: Overlay, keys: list[Key], snapshot: int) -> None:
         check_index(overlay, index, keys, snapshot)
 
 
-def check_index(overlay: Overlay, index: Index, keys: list[Key], snapshot: int) -> None:
+def check_index(overlay: Overlay, index: Index, keys: Collection[Key], snapshot: int) -> None:
     """As `check_statement`, for one index."""
-    values = {key: index.verify(row) for key in yielding(keys) if (row := overlay.writes.get(key)) is not None}
-    if (clash := seen_clash(overlay, index, values, snapshot)) is not None:
-        raise violation(index, *clash)
+    for rows in keys.batches() if isinstance(keys, SpilledWrites) else (overlay.previous(keys),):
+        values = {key: index.verify(row) for key, row in yielding(rows.items()) if row is not None}
+        if (clash := seen_clash(overlay, index, values, snapshot)) is not None:
+            raise violation(index, *clash)
 
 
 def seen_clash(overlay: Overlay, index: Index, values: dict[Key, Any], snapshot: int) -> tuple[Any, Any] | None:
@@ -195,6 +198,12 @@ def seen_clash(overlay: Overlay, index: Index, values: dict[Key, Any], snapshot:
         )
     are_new = not overlay.store.may_contain(index, values.values(), snapshot)
     if are_new and len({*values.values()}) == len(overlay.writes):
+        return None
+    if (
+        are_new
+        and not isinstance(overlay.writes, dict)
+        and not overlay.writes.entries(index).repeats_any(values.values())
+    ):
         return None
     for key, value in values.items():
         if preempted:
@@ -227,28 +236,39 @@ def _seen_elsewhere(overlay: Overlay, index: Index, value: Any, key: Key, snapsh
 
 
 def newest_violation(
-    store: TableStore, writes: Mapping[Key, Row | None], indexes: Iterable[Index] | None = None
+    store: TableStore,
+    writes: Mapping[Key, Row | None],
+    indexes: Iterable[Index] | None = None,
+    part: Mapping[Key, Row | None] | None = None,
 ) -> Error | None:
     """The first unique constraint that `writes` would break among the newest rows, or what the expression of an index
     raises.
 
-    The primary key is not asked. `indexes` limits the check to some of the table's.
+    The primary key is not asked. `indexes` limits the check to some of the table's, and `part` to a batch of spilled
+    writes.
     """
     try:
         for index in store.checked_indexes if indexes is None else indexes:
-            violation = index_violation(store, index, writes)
+            violation = index_violation(store, index, writes, part)
             if violation is not None:
                 return violation
+    except DiskError:
+        raise
     except Error as error:
         return error
     return None
 
 
-def index_violation(store: TableStore, index: Index, writes: Mapping[Key, Row | None]) -> IntegrityError | None:
+def index_violation(
+    store: TableStore, index: Index, writes: Mapping[Key, Row | None], part: Mapping[Key, Row | None] | None = None
+) -> IntegrityError | None:
     """Like `newest_violation` for one index, but the error of an expression is raised."""
     if isinstance(index, ExclusionIndex):
-        clash = exclusions.newest_clash(index, writes)
+        is_done = part is not None and next(iter(writes)) not in part  # The first batch stands for all.
+        clash = None if is_done else exclusions.newest_clash(index, writes)
         return None if clash is None else exclusion_violation(index, *clash)
+    if type(writes) is SpilledWrites:
+        return _spilled_violation(store, index, writes, part)
     if len(writes) >= _MANY and all(writes.values()):
         values = list(map(index.verify, writes.values()))  # type: ignore[arg-type]  # no None among them
         if not index.unique or _are_kept(store, index, writes, values) or _are_new(index, values):
@@ -266,6 +286,26 @@ def index_violation(store: TableStore, index: Index, writes: Mapping[Key, Row | 
                 if not is_old:
                     return unique_violation(store, index, value)
             claimed[value] = key
+    return None
+
+
+def _spilled_violation(
+    store: TableStore, index: Index, writes: SpilledWrites, part: Mapping[Key, Row | None] | None
+) -> IntegrityError | None:
+    may_repeat = index.unique and (part is not None or writes.entries(index).has_repeats())
+    if not (may_repeat or store.count() or index.is_computed):
+        return None
+    for batch in writes.batches() if part is None else (part,):
+        values = {key: index.verify(row) for key, row in yielding(batch.items()) if row is not None}
+        values = {key: value for key, value in values.items() if index.unique and not index.is_null(value)}
+        if (may_repeat and writes.entries(index).repeats_any(values.values())) or store.may_contain(
+            index, values.values()
+        ):
+            for key, value in values.items():
+                own = {key, *writes.keys_with(index, value, 2)} if may_repeat else {key}
+                clashes = len(own) > 1 or any(other not in writes for other in store.lookup(index, (value,)))
+                if clashes and not all(exclusions.had_value(index, one, value) for one in own):
+                    return unique_violation(store, index, value)
     return None
 
 
@@ -306,6 +346,10 @@ def check_reservations(store: TableStore, writes: Mapping[Key, Row | None], hold
     """Raise ConflictError if `writes` touch what another prepared commit has reserved."""
     reserved = store.reserved
     if not reserved:
+        return
+    if type(writes) is SpilledWrites:
+        for batch in writes.batches():
+            check_reservations(store, batch, holder)
         return
     for key in writes:
         if reserved.key_taken(key, holder):

@@ -20,6 +20,9 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from itertools import islice
 from typing import Final
 
+from exdbsql.engine.mvcc.batches import batches_of
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Reference, Value, Waivers
@@ -41,6 +44,7 @@ def reference_violation(
     waivers: Waivers = NO_WAIVERS,
     *,
     runs_again: bool = True,
+    part: tuple[TableStore, Writes] | None = None,
 ) -> IntegrityError | ConflictError | None:
     """The first foreign key that `changes` would break among the newest rows, or None.
 
@@ -52,6 +56,7 @@ def reference_violation(
         waivers: the values to ignore.
         runs_again: the changes are those of a transaction, whose actions would see more at another try. Rows that
             another node has shipped are what they are. See also `Transaction.defers_key_change`.
+        part: limits the check to one batch of the changes.
     """
     if not links:
         return None
@@ -63,7 +68,7 @@ def reference_violation(
         newest = max(reference.child.changed_at, reference.parent.changed_at)
         if snapshot is not None and newest <= snapshot and not reference.key.deferrable:
             continue
-        violation = _violation(reference, written, waivers.get(reference.name, ()), runs_again=runs_again)
+        violation = _violation(reference, written, waivers.get(reference.name, ()), part, runs_again=runs_again)
         if violation is not None:
             return violation
     return None
@@ -105,36 +110,21 @@ def links_to_recheck(
 
 def _violation(
     reference: Reference,
-    written: Mapping[TableStore, Mapping[Key, Row | None]],
+    written: Mapping[TableStore, Writes],
     waived: Collection[Value],
+    part: tuple[TableStore, Writes] | None,
     *,
     runs_again: bool,
 ) -> IntegrityError | ConflictError | None:
-    children = written.get(reference.child, {})
-    parents = written.get(reference.parent, {})
-    made = {reference.parent_value(row) for row in parents.values() if row is not None}
-    made.update(waived)
-    gone = _gone(reference, parents, made)
-    read = reference.child_value
-    wanted: dict[Value, None] = {}
-    for key, row in children.items():
-        if row is None:
-            continue
-        value = read(row)
-        if reference.is_null(value) or value in made:
-            continue
-        before = reference.child.newest(key)
-        if before is None or value in gone or read(before) != value:
-            wanted[value] = None
-    missing = [v for v in wanted if v in gone or not any(key not in parents for key in reference.parent_keys(v))]
-    if missing:  # orphans may exist, but their number must not grow
-        added = Counter(read(row) for row in children.values() if row is not None)
-        added.subtract(read(row) for row in map(reference.child.newest, children) if row is not None)
-        for value in missing:
-            if value in gone or added[value] > 0:
-                return reference.missing_parent(value)
-    if gone:
-        left = {value for value, key in reference.newest_children(gone) if key not in children}
+    children, parents = written.get(reference.child, {}), written.get(reference.parent, {})
+    checked = written if part is None else dict([part])
+    is_made = _made_values(reference, parents, waived)
+    for batch in batches_of(checked.get(reference.child, {})):
+        for value in _new_orphans(reference, batch, children, parents, is_made):
+            return reference.missing_parent(value)
+    for batch in batches_of(checked.get(reference.parent, {})) if reference.parent.count() else ():
+        gone = _gone(reference, batch, is_made)
+        left = {value for value, key in reference.newest_children(gone) if key not in children} if gone else ()
         for value, deleted in gone.items():  # in the order of the entry, not of the rows: the same on every node
             if value in left:
                 return (
@@ -143,7 +133,40 @@ def _violation(
     return None
 
 
-def _gone(reference: Reference, parents: Mapping[Key, Row | None], made: set[Value]) -> dict[Value, bool]:
+def _made_values(reference: Reference, parents: Writes, waived: Collection[Value]) -> Callable[[Value], bool]:
+    """Return a test whether a value is waived, or a written row has it."""
+    if type(parents) is SpilledWrites:
+        lookup = reference.parents
+        return lambda value: value in waived or bool(parents.keys_with(lookup.index, lookup.value(value), 1))
+    return {*waived, *(reference.parent_value(row) for row in parents.values() if row is not None)}.__contains__
+
+
+def _new_orphans(
+    reference: Reference, batch: Writes, children: Writes, parents: Writes, is_made: Callable[[Value], bool]
+) -> Iterator[Value]:
+    """Yield the values of a batch of `children` that break rule 1. Orphans may exist, but their number must not grow."""
+    read, is_gone = reference.child_value, {}
+    for value in dict.fromkeys(map(read, filter(None, batch.values()))):
+        if not (reference.is_null(value) or is_made(value)):
+            keys = reference.parent_keys(value)
+            if all(key in parents for key in keys):
+                is_gone[value] = bool(keys)
+    added: Counter[Value] | None = None
+    for key, row in batch.items() if is_gone else ():
+        if row is None or (value := read(row)) not in is_gone:
+            continue
+        if is_gone[value]:
+            yield value
+        elif (before := reference.child.newest(key)) is None or read(before) != value:
+            if added is None:
+                added = Counter(filter(is_gone.__contains__, map(read, filter(None, children.values()))))
+                former = filter(None, map(reference.child.newest, children))
+                added.subtract(filter(is_gone.__contains__, map(read, former)))
+            if added[value] > 0:
+                yield value
+
+
+def _gone(reference: Reference, parents: Writes, is_made: Callable[[Value], bool]) -> dict[Value, bool]:
     """Values that the commit takes away -> whether the row was deleted rather than changed."""
     gone: dict[Value, bool] = {}
     for key, row in parents.items():
@@ -151,7 +174,7 @@ def _gone(reference: Reference, parents: Mapping[Key, Row | None], made: set[Val
         if before is None:
             continue
         value = reference.parent_value(before)
-        if not reference.is_null(value) and value not in made:
+        if not reference.is_null(value) and not is_made(value):
             gone[value] = row is None
     return gone
 
@@ -166,18 +189,16 @@ def left_behind(reference: Reference, value: Value, *, deleted: bool) -> Integri
 
 def relied_on(
     links: ForeignKeyGraph, changes: Iterable[tuple[TableStore, Mapping[Key, Row | None]]]
-) -> list[tuple[TableStore, Key]]:
-    """Return the unchanged rows that `changes` reference, which must be reserved until the outcome."""
-    found: list[tuple[TableStore, Key]] = []
+) -> Iterator[tuple[TableStore, Key]]:
+    """Yield the unchanged rows that `changes` reference, which must be reserved until the outcome. They may repeat."""
     written = dict(changes)
     for store, writes in written.items():
         for reference in links.outgoing.get(store, ()):
             own = written.get(reference.parent, {})
-            values = {reference.child_value(row): None for row in writes.values() if row is not None}
-            for value in values:
-                if not reference.is_null(value):
-                    found += [(reference.parent, key) for key in reference.parent_keys(value) if key not in own]
-    return found
+            for batch in batches_of(writes):
+                for value in dict.fromkeys(map(reference.child_value, filter(None, batch.values()))):
+                    if not reference.is_null(value):
+                        yield from ((reference.parent, key) for key in reference.parent_keys(value) if key not in own)
 
 
 def with_rewritten_orphans(

@@ -10,6 +10,7 @@ from itertools import islice
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.computed_index import ComputedIndex, Known
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.index import OUTSIDE
 from exdbsql.engine.mvcc.keys import canonical
 from exdbsql.engine.mvcc.table import TableStore
@@ -106,7 +107,7 @@ class CostlyKeys:
 
     def add(self, store: TableStore, writes: Writes, sent: IndexKeys | None = None) -> None:
         """Take the values that it lacks from `sent`, or compute them."""
-        if not store.costly_indexes:
+        if not store.costly_indexes or type(writes) is SpilledWrites:
             return
         if sent is None or sent.stamp is None or not outside_data.matches(sent.stamp):
             sent = IndexKeys(0)
@@ -126,6 +127,8 @@ class CostlyKeys:
         """Return what other nodes need. The caller sets its position."""
         self.add(store, writes)
         keys = IndexKeys(0)
+        if type(writes) is SpilledWrites:
+            return keys
         if store.costly_indexes:
             keys.stamp = outside_data.stamp(any(index.may_read_zones for index in store.costly_indexes))
         for index in store.functional_indexes:

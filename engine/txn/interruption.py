@@ -8,9 +8,11 @@ propagates.
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.large.publication import apply_spilled
 from exdbsql.schema.base.persistent_map import PersistentMap
 
 
@@ -49,7 +51,10 @@ def _finish(
         store.changed_at = version
     for store, writes in changes:
         database.unpruned[store] = None
-        store.apply_again(version, writes)
+        if type(writes) is SpilledWrites:
+            apply_spilled(store, version, writes, is_repeated=True)
+        else:
+            store.apply_again(version, writes)
     for store, made in dots:
         if store.distributed is not None:
             store.distributed.rebuild(made)

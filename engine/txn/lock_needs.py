@@ -11,9 +11,10 @@
 | A row that still references a removed value | KEY_SHARE on that row |
 """
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
 
+from exdbsql.engine.mvcc.batches import batches_of
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
@@ -44,10 +45,16 @@ def key_columns(store: TableStore) -> list[int]:
     return sorted(columns)
 
 
-def row_changes(txn: Transaction, store: TableStore, keys: Iterable[Key]) -> list[RowChange]:
-    """The changes of keys that the transaction has written."""
-    snapshot, writes = txn.snapshot, txn.by_table[store].writes
-    return [(key, store.get(key, snapshot), writes[key]) for key in keys if not preempted or give_way()]
+def row_changes(txn: Transaction, store: TableStore) -> Iterator[list[RowChange]]:
+    """Yield the transaction's changes of a table: all at once, or in batches if they are spilled."""
+    for writes in batches_of(txn.by_table[store].writes) if store in txn.by_table else ():
+        if preempted:
+            give_way()
+        yield list(zip(writes, store.get_many(writes, txn.snapshot), writes.values(), strict=True))
+
+
+def _locks_new_keys(txn: Transaction, store: TableStore) -> bool:
+    return not (txn.is_bulk and txn.by_table[store].is_spilled)
 
 
 def _replaced_keys(store: TableStore, changes: list[RowChange]) -> list[Key]:
@@ -92,28 +99,32 @@ def holders(index: Index, value: Any) -> Iterable[tuple[Any, Key]]:
     return [(value, key) for key in index.store.lookup(index, (value,))]
 
 
-def commit_needs(txn: Transaction, store: TableStore, keys: Collection[Key]) -> Iterator[Need]:
+def commit_needs(txn: Transaction, store: TableStore) -> Iterator[Need]:
     """The locks that the statements of an optimistic transaction would have taken for a table."""
-    changes = row_changes(txn, store, keys)
-    if txn.is_shared(store):
-        replaced = dict.fromkeys(_replaced_keys(store, changes))
-        if store.key_of is not None:  # No other transaction knows a new row ID.
-            replaced.update({key: None for key, old, _ in changes if old is None})
-        yield rows_of(store), [key for key, old, _ in changes if old and key not in replaced], UPDATED
-        yield rows_of(store), replaced, REPLACED
-        yield from (value_lock(*values) for values in new_values(store, changes))
-    yield from _reference_needs(txn, store, changes, only_deferred=False)
+    locks_new = _locks_new_keys(txn, store)
+    for changes in row_changes(txn, store):
+        if txn.is_shared(store):
+            replaced = dict.fromkeys(_replaced_keys(store, changes))
+            if store.key_of is not None and locks_new:  # No other transaction knows a new row ID.
+                replaced.update({key: None for key, old, _ in changes if old is None})
+            yield rows_of(store), [key for key, old, _ in changes if old and key not in replaced], UPDATED
+            yield rows_of(store), replaced, REPLACED
+            if locks_new:
+                yield from (value_lock(*values) for values in new_values(store, changes))
+        yield from _reference_needs(txn, store, changes, only_deferred=False)
 
 
-def deferred_needs(txn: Transaction, store: TableStore, keys: Collection[Key]) -> Iterator[Need]:
+def deferred_needs(txn: Transaction, store: TableStore) -> Iterator[Need]:
     """The locks of a table's checks that were deferred until now."""
-    changes = row_changes(txn, store, keys)
-    deferred = txn.deferral.deferred_of(store)
-    for index, values in new_values(store, changes) if deferred and txn.is_shared(store) else ():
-        if index.name in deferred:
-            yield value_lock(index, values)
-            yield rows_of(store), [key for one in values for _, key in holders(index, one) if key not in keys], PROBE
-    yield from _reference_needs(txn, store, changes, only_deferred=True)
+    deferred, own = txn.deferral.deferred_of(store), txn.by_table[store].writes
+    for changes in row_changes(txn, store):
+        for index, values in new_values(store, changes) if deferred and txn.is_shared(store) else ():
+            if index.name in deferred:
+                if _locks_new_keys(txn, store):
+                    yield value_lock(index, values)
+                others = [key for one in values for _, key in holders(index, one) if key not in own]
+                yield rows_of(store), others, PROBE
+        yield from _reference_needs(txn, store, changes, only_deferred=True)
 
 
 def _reference_needs(

@@ -23,10 +23,11 @@ class MovingWrites(dict[Key, Row | None]):
         super().__init__(writes)
         self.origins = origins
 
-    def record(self, store: TableStore, version: int) -> None:
-        """Add the moves to `store.moves`, before the rows are applied."""
-        targets = {origin: key for key, origin in self.origins.items() if origin is not None}
-        store.moves.append((version, dict.fromkeys(self.origins) | targets))
+
+def record_moves(store: TableStore, version: int, origins: Origins) -> None:
+    """Add the moves of a commit to `store.moves`, before its rows are applied."""
+    targets = {origin: key for key, origin in origins.items() if origin is not None}
+    store.moves.append((version, dict.fromkeys(origins) | targets))
 
 
 def with_origins_of(model: Mapping[Key, Row | None], writes: Mapping[Key, Row | None]) -> Mapping[Key, Row | None]:

@@ -33,6 +33,9 @@ class RowLocker(Protocol):
     def lock(self, needs: Sequence[Need], waits: bool = True) -> bool:
         """Take locks in one request. Without `waits`, return False if one is busy; earlier ones may stay."""
 
+    def lock_many(self, needs: Sequence[Need], most: int) -> bool:
+        """Like `lock`, but lock all rows of a table instead of holding more than `most` in one mode."""
+
     def lock_soon(self, needs: Sequence[Need], verify: Callable[[], None]) -> None:
         """Take locks and then call `verify`, at the latest in `settle`. Queued locks share one round trip."""
 

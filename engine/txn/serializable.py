@@ -120,6 +120,12 @@ class SerializableTransaction(Transaction):
         super().end()
         self._database.recent.leave(self)
 
+    def limit_reads(self, most: int) -> None:
+        """Count more than `most` reads of a table as a scan."""
+        for reads in self.reads.values():
+            if reads.number > most:
+                reads.read_all()
+
     def _reads_of(self, store: TableStore) -> TableReads:
         reads = self.reads.get(store)
         if reads is None:

@@ -13,6 +13,7 @@ from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
 from exdbsql.engine.mvcc.overlay import Overlay
@@ -27,7 +28,8 @@ from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.interruption import finish_publication
-from exdbsql.engine.txn.moved_rows import MovingWrites
+from exdbsql.engine.txn.large.publication import apply_spilled, must_move
+from exdbsql.engine.txn.moved_rows import record_moves
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
 from exdbsql.engine.txn.serializable import RecentChanges, SerializableTransaction
@@ -210,8 +212,10 @@ class EngineState:
         """
         version = self.head[0] + 1
         placement = self.placement
-        for _, writes in changes:
+        for store, writes in changes:
             placement.rows_until_review -= len(writes)
+            if type(writes) is SpilledWrites and must_move(self, store, writes):
+                placement.move_now(store)
         if placement.rows_until_review < 0:
             placement.review(changes)
         if self.recent.entries is not None:
@@ -226,8 +230,12 @@ class EngineState:
             if self.redo is not None and not is_written:
                 is_written = self.redo.rows(changes, position, dots, merges)
             for store, writes in changes:
-                if type(writes) is MovingWrites:
-                    writes.record(store, version)
+                if type(writes) is not dict:
+                    if origins := getattr(writes, "origins", None):
+                        record_moves(store, version, origins)
+                    if type(writes) is SpilledWrites:
+                        self.memory_used += apply_spilled(store, version, writes)
+                        continue
                 apply = store.apply
                 if growth := apply(store, version, writes):
                     self.memory_used += growth

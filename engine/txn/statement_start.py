@@ -25,39 +25,42 @@ _FEW_WRITES: Final = 64
 class StatementStart:
     """A position in the journal, with its snapshot. `demand` counts the rows that a cursor has asked for."""
 
-    demand = 0
-    _last_examined: object = None
+    demand = _rollbacks = 0
     _reader: Transaction | None = None
     _written: frozenset[str] = frozenset()
 
     def __init__(self, txn: Transaction) -> None:
         self.snapshot, self._log_position = txn.snapshot, txn.position
         self._journal = txn.open_journal()
-        self._start = self._examined = len(self._journal)
+        self._start = self._examined = self._journal.position
 
     def resume(self, count: int) -> None:
         """Continue a cursor's query for `count` rows. A rollback may have replaced entries since its last fetch."""
         self.demand += count
-        if not any(entry is self._last_examined for entry in self._journal[self._examined - 1 : self._examined]):
-            self._examined = self._start
+        if self._rollbacks != self._journal.rollbacks:
+            self._examined, self._rollbacks = self._start, self._journal.rollbacks
 
     def has_written(self, tables: Collection[str]) -> bool:
         """Whether the statement or its routines have written to one of the tables."""
-        if self._examined < len(self._journal):
+        if self._examined < self._journal.position:
             self._written |= {overlay.store.name for overlay, _, _ in self._journal.writes_since(self._examined)}
-            self._examined, self._last_examined = len(self._journal), self._journal[-1]
+            self._examined = self._journal.position
         return not self._written.isdisjoint(tables)
 
     def few_writes(self) -> Iterable[tuple[Overlay, Rows, Rows]] | None:
         """`Journal.writes_since` the start, or None if a search of them would be slow."""
-        return self._journal.writes_since(self._start) if len(self._journal) - self._start <= _FEW_WRITES else None
+        return self._journal.writes_since(self._start) if self._journal.position - self._start <= _FEW_WRITES else None
 
     def reader(self, txn: Transaction, tables: Collection[str]) -> Any:
         """An object with the read methods of a transaction (`Reads`), for the named tables."""
         for store, overlay in txn.by_table.items():
-            if len(overlay.writes) > _FEW_WRITES and store.name in tables:
+            if len(overlay.writes) > _FEW_WRITES and store.name in tables and not self._can_pin(overlay):
                 return _SharingReader(self, txn, tables)
         return self.copy(txn, tables)
+
+    def _can_pin(self, overlay: Overlay) -> bool:
+        """Whether the copy of a buffer has a constant cost."""
+        return overlay.is_spilled and not self.has_written((overlay.store.name,))
 
     def view(self, txn: Transaction) -> Transaction:
         """A read-only transaction with the snapshot and without writes."""

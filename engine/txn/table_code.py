@@ -7,6 +7,7 @@ A failed proof is not a violation. It selects the complete checks in :mod:`.cons
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import Index
@@ -68,7 +69,7 @@ class SchemaCode(dict[TableStore, Proof]):
         written = dict(changes)
         try:
             for store, writes in changes:
-                if not self[store](writes, written):
+                if type(writes) is SpilledWrites or not self[store](writes, written):
                     return False
         except Error:  # an index expression failed
             return False

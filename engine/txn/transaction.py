@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.mvcc.definition_compiler import RowFunctions
+from exdbsql.engine.mvcc.disk.spilled_writes import changed_among
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
@@ -29,6 +30,7 @@ from exdbsql.engine.txn.catalogs import (
 from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.journal import Journal
+from exdbsql.engine.txn.large import spilling
 from exdbsql.engine.txn.moved_rows import Origins
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.reads import Reads
@@ -76,7 +78,8 @@ class Transaction(Reads):
     Attributes:
         is_read_only: whether writes are rejected.
         isolation: "read committed", "repeatable read" or "serializable".
-        bytes_bound: an upper estimate of the size of its writes, counted only under a memory limit.
+        bytes_bound: an upper estimate of the size of its writes in memory. Without a memory limit it may be 0.
+        review_offset, has_spilled, is_bulk: see :mod:`.large.spilling`.
         is_open: whether it has neither committed nor rolled back.
         catalog: its private catalog after DDL, or None.
         builds: the row work of its DDL, or None.
@@ -127,12 +130,12 @@ class Transaction(Reads):
     read_at: Mapping[int, int] = MappingProxyType({})
     origins: Mapping[TableStore, Origins] = MappingProxyType({})
     has_unlisted_reads = True
-    first_snapshot = 0
+    first_snapshot = review_offset = 0
     waivers: list[Waiver] | None = None
     statement_start: "StatementStart | None" = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()
-    defers_key_change = False
+    defers_key_change = has_spilled = is_bulk = False
 
     def __init__(
         self,
@@ -181,11 +184,22 @@ class Transaction(Reads):
             overlay = self.by_table[store] = Overlay(store)
         if len(rows) >= BULK:
             untrack_rows(rows.values())
-        if store.size_of is not None:
-            self.bytes_bound += store.size_of_rows([*filter(None, rows.values())])
         if self.journal is not None:
             self.journal.append((Overlay.restore, overlay, rows, overlay.previous(rows)))
         overlay.put_many(rows)
+        if store.size_of is not None:
+            size = store.size_of_rows([*filter(None, rows.values())])
+        elif len(overlay.writes) > spilling.UNMEASURED_ROWS and self._database.placement.allows_disk(store.definition):
+            size = spilling.sampled_size([*filter(None, rows.values())], spilling.measure_of(store))
+        else:
+            return
+        overlay.size += size
+        self.bytes_bound += size
+        if self.bytes_bound > self.review_offset + self._database.placement.spill_bytes:
+            spilling.review(self)
+
+    def limit_reads(self, most: int) -> None:
+        """Let the read set, if there is one, have a scan in the place of more than `most` reads of a table."""
 
     def _check_writable(self, store: TableStore) -> None:
         if not self.is_open:
@@ -253,7 +267,7 @@ class Transaction(Reads):
 
     def savepoint(self) -> Savepoint:
         """The argument for `rollback_to`."""
-        length = len(self.open_journal())
+        length = self.open_journal().position
         return Savepoint(length, self.deferral, self.catalog, self.temporary, self.emptied, self.deferred_events)
 
     def rollback_to(self, mark: Savepoint) -> None:
@@ -468,7 +482,7 @@ class Transaction(Reads):
                 if (store.dropped or store.renamed_at > snapshot) and overlay.writes:
                     raise constraints.missing_table_conflict(store.name)
                 if store.changed_at > snapshot:
-                    for key in store.changed_keys(snapshot, overlay.writes):
+                    for key in changed_among(store, snapshot, overlay.writes):
                         if not self._has_read_newest(store, key):
                             raise constraints.write_conflict(store, key, None)
                     if store.checked_indexes and (  # locked values are left to the commit

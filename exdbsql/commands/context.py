@@ -225,8 +225,14 @@ class CommandSession(Protocol):
     def run_batch(self, planned: PlannedStatement, rows: Sequence[Any], call: Callable[[Transaction, Any], Any]) -> int:
         """Run a function of the rows as one statement and return its row count."""
 
-    def run_nested(self, transaction: Transaction, planned: PlannedStatement, values: tuple[Any, ...]) -> Any:
-        """Run a plan within the running statement."""
+    def run_nested(
+        self,
+        transaction: Transaction,
+        planned: PlannedStatement,
+        values: tuple[Any, ...],
+        call: Callable[[Transaction, Any], Any] | None = None,
+    ) -> Any:
+        """Run a plan within the running statement, or `call` in its place."""
 
     def lock_tables(self, wanted: Mapping[int, int], names: Mapping[str, int] | None = None) -> None:
         """With waiting locks, lock tables by id, and relations and types by name."""

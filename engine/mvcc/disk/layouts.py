@@ -18,6 +18,7 @@ Item = tuple[Key, Row]
 Columns = frozenset[int] | None
 
 _TAG_BYTES: Final = 3
+FIRST_TAG: Final = bytes(_TAG_BYTES)
 _tag: Final = itemgetter(slice(_TAG_BYTES))
 _payload: Final = itemgetter(slice(_TAG_BYTES, None))
 
@@ -44,6 +45,10 @@ class Layouts:
         """Return the layouts of the table's next definition, which has the same keys."""
         earlier = [_Layout(codec, before.then(projection)) for codec, before in self._layouts.values()]
         return Layouts(store, [*earlier, _present(store)])
+
+    def tag_of(self, codec: RowCodec) -> bytes | None:
+        """Return the number of the present layout, if it has this codec."""
+        return self._tag if codec.to_wire() == self._codec.to_wire() else None
 
     def encode(self, keys: Sequence[Key], rows: Sequence[Row]) -> list[bytes]:
         """Return the stored form of rows."""
@@ -81,6 +86,11 @@ class Layouts:
     def from_wire(store: TableStore, wire: Sequence[Any]) -> "Layouts":
         """The inverse of `to_wire`."""
         return Layouts(store, [_Layout(RowCodec.from_wire(codec), Projection(*rest)) for codec, *rest in wire])
+
+
+def codec_of(store: TableStore) -> RowCodec:
+    """Return the codec for new rows of a table."""
+    return _present(store).codec
 
 
 def _present(store: TableStore) -> _Layout:

@@ -19,6 +19,7 @@ from exdbsql.engine.query.ir.statements import (
     as_tuple,
 )
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
+from exdbsql.schema.model.table import Table
 
 
 def has_one_row(source: Plan) -> bool:
@@ -81,6 +82,19 @@ def reads_after_writes(bound: BoundStatement) -> bool:
         case Merge(whens=whens):
             return reads_tables(whens)
     return False
+
+
+def inserts_in_batches(bound: BoundStatement) -> bool:
+    """Whether a statement only inserts many rows, and needs none of them again."""
+    change = bound.change
+    if not isinstance(change, Insert) or len(bound.changes) > 1:
+        return False
+    return not (change.conflict or change.returning or change.row.is_view or has_one_row(change.source))
+
+
+def references_itself(table: Table) -> bool:
+    """Whether a row may reference one that its statement inserts later."""
+    return any(key.parent == table.name for key in table.foreign_keys)
 
 
 def queues_events(change: Change, catalog: Catalog) -> bool:

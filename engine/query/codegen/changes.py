@@ -32,7 +32,7 @@ from exdbsql.engine.query.ir.statements import (
     as_tuple,
     events_of,
 )
-from exdbsql.engine.query.ir.volatility import differs_per_row, is_volatile
+from exdbsql.engine.query.ir.volatility import called_routines, differs_per_row, is_volatile
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS
 from exdbsql.engine.txn.writes.statement import Target
 from exdbsql.schema.base.lock_modes import PROBE, UPDATED
@@ -44,6 +44,7 @@ class StatementCompiler:
     Attributes:
         is_observed: see :func:`.change_steps.is_observed`.
         has_state: whether the function has a `Statement` in its variable ``statement``.
+        in_batches: whether a large source takes all steps up to the checks batch by batch.
     """
 
     def __init__(self, module: Module, rows: RowsCompiler, bound: BoundStatement) -> None:
@@ -51,6 +52,8 @@ class StatementCompiler:
         changes = bound.changes
         self.is_observed = steps.is_observed(bound, module.database)
         self.has_state = self.is_observed or len(changes) > 1 or steps.queues_events(changes[0], module.database)
+        self.in_batches = steps.inserts_in_batches(bound)
+        self.has_state |= self.in_batches and steps.references_itself(changes[0].row.table)
 
     def compile(self) -> str:
         """Add the statement's lines, and return the variable of its result."""
@@ -145,10 +148,13 @@ class _ChangeCompiler:
             *["changed = {}"] * bool(self.checks),
             *lines,
         ]
-        self.frame.lines += [f"{check}(txn, {self.store}, changed)" for check in self.checks]
+        self.frame.lines += [] if self.statement.in_batches else self._checking()
         if self.target:
             self.frame.add(f"statement.end({self.target})")
         return self.result
+
+    def _checking(self) -> list[str]:
+        return [f"{check}(txn, {self.store}, changed)" for check in self.checks]
 
     def _loop(self, head: str, body: list[str]) -> list[str]:
         return [head, *indented(body if self.has_one_row else [YIELD_LINE, *body])] if body else []
@@ -156,8 +162,10 @@ class _ChangeCompiler:
     # The kinds of changes
 
     def _insert(self, change: Insert) -> list[str]:
-        lines, nullable = [f"rows = {self._source(change)}"], [one.nullable for one in output_columns(change.source)]
-        body = self._accepting("INSERT", nullable)
+        source, nullable = self._source(change), [one.nullable for one in output_columns(change.source)]
+        lines, body = [f"rows = {source}"], self._accepting("INSERT", nullable)
+        if self.statement.in_batches:
+            return self._insert_batches(change, source, body)
         if change.conflict is not None and not change.row.is_view:
             return lines + self._upsert(change.conflict, body)
         if self.writes_singly:
@@ -165,12 +173,26 @@ class _ChangeCompiler:
         lines += self._collecting(body + self._returning("INSERT"))
         return [*lines, *self._counting("rows"), *self._inserting("rows")]
 
+    def _insert_batches(self, change: Insert, source: str, accepting: list[str]) -> list[str]:
+        spilling = ["if txn.is_bulk:", f"    statement.spill_events({self.store})"]
+        if self.writes_singly:
+            body = self._loop("for row in rows:", accepting + self._writing_row("INSERT") + spilling)
+        else:
+            body = [*self._collecting(accepting), f"{self.result} += len(rows)", *self._inserting("rows")]
+            body += ["statement.check_keys()", *spilling] if self.statement.has_state else self._checking()
+        if self.on_demand:
+            return [f"rows = {source}", *body]
+        reads = self.writes_singly or steps.reads_tables((change.source,)) or any(called_routines(change.source))
+        return [f"for rows in source_batches(txn, {self.store}, {source}, {reads}):", *indented(body)]
+
     def _source(self, change: Insert) -> str:
         source, frame = change.source, self.frame
         if isinstance(source, Values) and self.has_one_row:
             return f"({self.rows.new_row(source.rows[0], frame)},)"
         if self.on_demand:
             return self.rows.iterators.iterator(source, frame)
+        if self.statement.in_batches:
+            return self.rows.on_demand(source, frame)
         if change.row.is_view or self.statement.bound.is_batch:
             return self.rows.rows(source, frame)
         return f"{self.store}.sharing.many({self.rows.on_demand(source, frame)})"

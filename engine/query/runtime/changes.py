@@ -2,6 +2,7 @@
 
 from typing import Final, NoReturn
 
+from exdbsql.engine.txn.large.pending_rows import source_batches
 from exdbsql.engine.txn.row_locks import in_batches, lock_found
 from exdbsql.engine.txn.writes.conflicts import find_conflict, lock_proposed
 from exdbsql.engine.txn.writes.references import check_references
@@ -34,6 +35,7 @@ _STEPS: Final = (
     in_batches,
     lock_proposed,
     find_conflict,
+    source_batches,
     insert_rows,
     check_keys,
     check_references,

@@ -5,6 +5,7 @@ The commit checks deferred keys and the changes of concurrent transactions (:mod
 
 from collections.abc import Iterable, Sequence
 from functools import partial
+from itertools import filterfalse
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -12,6 +13,7 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.deferral import named_constraints
 from exdbsql.engine.txn.foreign_key_checks import left_behind
 from exdbsql.engine.txn.foreign_keys import Reference, Value
+from exdbsql.engine.txn.large.spilling import MOST_KEYS
 from exdbsql.engine.txn.lock_needs import row_changes, rows_of
 from exdbsql.engine.txn.row_locks import catch_up, changed_rows, lock_rows
 from exdbsql.engine.txn.transaction import Transaction
@@ -31,8 +33,11 @@ def check_references(txn: Transaction, store: TableStore, changed: Changed) -> N
     """Check and lock the references that written rows did not have before."""
     for reference in txn.links.outgoing.get(store, ()) if changed else ():
         read, writes = reference.child_value, txn.by_table[store].writes
+        if not isinstance(writes, dict):
+            writes = writes.held(changed)
         if not is_enforced(txn, store):
-            waive(txn, reference, map(read, filter(None, map(writes.get, changed))))
+            unchecked = map(read, filter(None, map(writes.get, changed)))
+            waive(txn, reference, _without_parent(txn, reference, unchecked) if txn.is_bulk else unchecked)
         elif not (reference.key.deferrable and txn.deferral.is_deferred(reference.key)):
             values: dict[Value, None] = {}
             for key, old in changed.items():
@@ -40,6 +45,12 @@ def check_references(txn: Transaction, store: TableStore, changed: Changed) -> N
                     values[read(row)] = None
             if values:
                 _check_values(txn, reference, values, txn.takes_locks)
+
+
+def _without_parent(txn: Transaction, reference: Reference, values: Iterable[Value]) -> list[Value]:
+    """Only these values need a waiver, which stays in memory."""
+    distinct = filterfalse(reference.is_null, dict.fromkeys(values))
+    return [value for value in distinct if reference.parent_key_seen(txn, value) is None]
 
 
 def check_parents(txn: Transaction, reference: Reference, rows: Iterable[Row]) -> None:
@@ -63,7 +74,11 @@ def _check_values(txn: Transaction, reference: Reference, values: Iterable[Value
             raise reference.missing_parent(value)
     if locks and found and txn.is_shared(reference.parent):
         needs = [(rows_of(reference.parent), found, KEY_SHARE)]
-        txn.locker.lock_soon(needs, partial(_verify_parents, txn, reference, found))
+        if txn.is_bulk:
+            txn.locker.lock_many(needs, MOST_KEYS)
+            _verify_parents(txn, reference, found)
+        else:
+            txn.locker.lock_soon(needs, partial(_verify_parents, txn, reference, found))
 
 
 def _verify_parents(txn: Transaction, reference: Reference, found: dict[Key, Value]) -> None:
@@ -117,14 +132,11 @@ def check_all(txn: Transaction, references: Iterable[Reference]) -> None:
     waivers = waivers_of(txn)
     for reference in references:
         waived, read = waivers.get(reference.name, ()), reference.child_value
-        if (child := txn.by_table.get(reference.child)) is not None:
-            changes = row_changes(txn, child.store, child.writes)
+        for changes in row_changes(txn, reference.child):
             rows = (row for _, old, row in changes if row and (old is None or read(old) != read(row)))
             check_parents(txn, reference, (row for row in rows if read(row) not in waived))
-        if (parent := txn.by_table.get(reference.parent)) is not None:
-            gone = {
-                reference.parent_value(old): row for _, old, row in row_changes(txn, parent.store, parent.writes) if old
-            }
+        for changes in row_changes(txn, reference.parent):
+            gone = {reference.parent_value(old): row for _, old, row in changes if old}
             check_children(
                 txn, reference, {v: row for v, row in gone.items() if not (reference.is_null(v) or v in waived)}
             )
@@ -145,5 +157,5 @@ def set_constraints(txn: Transaction, names: Sequence[str] | None, *, deferred: 
                 give_way()
             overlay = txn.by_table.get(store)
             if overlay is not None and txn.deferral.is_deferred(key):
-                constraints.check_index(overlay, store.indexes[key.name], list(overlay.writes), txn.snapshot)
+                constraints.check_index(overlay, store.indexes[key.name], overlay.writes, txn.snapshot)
     txn.deferral = txn.deferral.after(names, deferred=deferred)

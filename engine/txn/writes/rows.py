@@ -9,7 +9,7 @@ With waiting locks, a check has three steps:
 
 from collections.abc import Collection, Sequence
 from functools import partial
-from itertools import filterfalse
+from itertools import filterfalse, islice
 from typing import Any
 
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
@@ -41,24 +41,32 @@ def insert_rows(txn: Transaction, store: TableStore, rows: Sequence[Row]) -> Cha
     """Write new rows. `check_keys` must follow. Raises 23505 if a primary key is taken."""
     if txn.newer_rows:
         catch_up(txn)
-    if len(rows) >= BULK and store.sharing.is_wanted(rows):
-        rows = store.sharing.many(rows)
     key_of, is_taken = store.key_of, False
     writes: dict[Key, Row | None] = {}
     keys: Changed = {}
-    for row in rows:
-        if preempted:
-            give_way()
-        if key_of is None:
-            key = next(txn._database.row_ids.unused)
-        elif txn.get(store, key := key_of(row)) is not None or key in keys:
-            is_taken = True
-        writes[key], keys[key] = row, None
+    if len(rows) > 1 and (store.is_on_disk or (store in txn.by_table and txn.by_table[store].is_spilled)):
+        new = islice(txn._database.row_ids.unused, len(rows)) if key_of is None else map(key_of, rows)
+        keys = dict.fromkeys(writes := dict(zip(new, rows, strict=True)))
+        is_taken = key_of is not None and (len(keys) < len(rows) or any(txn.get_each(store, keys)))
+    else:
+        if len(rows) >= BULK and store.sharing.is_wanted(rows):
+            rows = store.sharing.many(rows)
+        for row in rows:
+            if preempted:
+                give_way()
+            if key_of is None:
+                key = next(txn._database.row_ids.unused)
+            elif txn.get(store, key := key_of(row)) is not None or key in keys:
+                is_taken = True
+            writes[key], keys[key] = row, None
     if is_taken and key_of is not None:
         _await_free_keys(txn, store, [*map(key_of, rows)])
     txn.write(store, writes)
-    if txn.takes_locks and key_of is not None and txn.is_shared(store):
-        txn.locker.lock_soon([(rows_of(store), keys, REPLACED)], partial(_verify_keys, txn, store, keys))
+    if txn.takes_locks and key_of is not None and keys and txn.is_shared(store):
+        if txn.is_bulk and txn.by_table[store].is_spilled:
+            _verify_keys(txn, store, keys)
+        else:
+            txn.locker.lock_soon([(rows_of(store), keys, REPLACED)], partial(_verify_keys, txn, store, keys))
     return keys
 
 
@@ -94,10 +102,11 @@ def check_keys(txn: Transaction, store: TableStore, changed: Changed) -> None:
     deferred = txn.deferral.deferred_of(store) if store.deferrable_keys else ()
     for index in store.checked_indexes if changed else ():
         overlay, values = txn.by_table[store], {}
+        writes = overlay.writes if isinstance(overlay.writes, dict) else overlay.writes.held(changed)
         for key, old in changed.items():
             if preempted:
                 give_way()
-            if (row := overlay.writes[key]) is not None:
+            if (row := writes[key]) is not None:
                 value = index.verify(row)
                 if old is None or value != index.value_of(old):
                     values[key] = value
@@ -119,7 +128,10 @@ def _lock_values(
     needs: list[Need] = []
     if index.unique and not index.is_computed and (rekeyed := [*filter(changed.get, values)]):
         needs.append((rows_of(index.store), rekeyed, REPLACED))
-    if is_deferred:  # The check waits at the commit. Until then, a free value is locked so that others wait.
+    if txn.is_bulk and txn.by_table[index.store].is_spilled:
+        txn.locker.lock(needs)
+        _verify_values(txn, index, [] if is_deferred else new)
+    elif is_deferred:  # The check waits at the commit. Until then, a free value is locked so that others wait.
         txn.locker.lock(needs)
         txn.locker.lock([value_lock(index, new)], waits=False)
     else:

@@ -7,13 +7,15 @@
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import repeat
+from itertools import islice, repeat
 from typing import NamedTuple, Self
 
 from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.large.pending_rows import BATCH_BYTES, PendingRows, sized_batches
+from exdbsql.engine.txn.large.spilling import measure_of
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locks import catch_up
 from exdbsql.engine.txn.transaction import Transaction
@@ -56,6 +58,7 @@ class Statement:
     """
 
     _open: Events | None = None
+    _earlier: PendingRows | None = None
 
     def __init__(
         self, txn: Transaction, relations: Mapping[str, RelationTriggers] | None = None, names: tuple[str, ...] = ()
@@ -236,6 +239,32 @@ class Statement:
             self._queue.append(last)
         last.rows.extend(events)
 
+    def spill_events(self, store: TableStore) -> None:
+        """Move the queued events out of memory. The statement must only insert, and only into this table."""
+        if (events := self._open) is None or not events.rows:
+            return
+        every = events.triggers.after_row
+        if every or self.txn.links.outgoing.get(store):
+            if len(events.rows) * measure_of(store)([events.rows[-1][2] or ()]) < BATCH_BYTES // 8:
+                return
+            if self._earlier is None:
+                self._earlier = PendingRows(self.txn._database, store.definition)
+            labels = ((key, some and tuple(map(every.index, some))) for key, _, _, some in events.rows)
+            for rows, size in sized_batches((event[2] or () for event in events.rows), measure_of(store)):
+                self._earlier.add(rows, size, list(islice(labels, len(rows))))
+        events.rows.clear()
+
+    def _run_spilled_events(self, earlier: PendingRows, events: Events) -> None:
+        assert events.store is not None
+        every = events.triggers.after_row
+        for rows, labels in earlier.batches():
+            pairs = zip(rows, labels, strict=True)
+            batch: list[RowEvent] = [
+                (key, None, row, some and [every[at] for at in some]) for row, (key, some) in pairs
+            ]
+            run_after(self, events._replace(rows=batch), events.store)
+            self.run_checks()
+
     # The end
 
     def check_keys(self) -> None:
@@ -260,6 +289,8 @@ class Statement:
         self.check_keys()
         if self.fires_triggers:
             deferred.check_memory(txn, sum(len(events.rows) for events in self._queue))
+        if self._earlier is not None:
+            self._run_spilled_events(self._earlier, self._queue[0])
         for events in self._queue:  # Actions append to it.
             if preempted:
                 give_way()

@@ -114,6 +114,14 @@ def _is_header(fields: Sequence[Any], names: Sequence[str]) -> bool:
     return are_names and sorted(map(_plain, fields)) == sorted(map(_plain, names))
 
 
+def note_rows(noted: dict[int, tuple[Any, ...]], rows: list[tuple[Any, ...]], lines: Sequence[int]) -> None:
+    """Keep by line the rows that `notices` examines: the first ones, and the first blank one."""
+    if rows and len(noted) <= _SAMPLE_RECORDS:
+        noted.update(zip(lines, rows[: _SAMPLE_RECORDS - len(noted)], strict=False))
+        if (empty := (None,) * len(rows[0])) in rows:
+            noted[lines[rows.index(empty)]] = empty
+
+
 def notices(
     rows: list[tuple[Any, ...]], lines: Sequence[int], sample: str, names: Sequence[str], options: CopyOptions
 ) -> list[str]:

@@ -1,14 +1,16 @@
 """Executes COPY FROM in a session.
 
-Input is parsed as it arrives, so errors are reported early. `finish` inserts all rows as one statement, like
-`executemany`. The database does not change before that, so an aborted COPY has no effect.
+Input is parsed as it arrives, so errors are reported early. Many rows wait in a temporary file. `finish` inserts all
+rows as one statement. The database does not change before that, so an aborted COPY has no effect.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from dataclasses import replace
+from functools import partial
+from itertools import compress
 from typing import Any, Final, TypeVar
 
 from exdbsql.commands.context import CommandSession
@@ -21,8 +23,13 @@ from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
-from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
+from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth, rows_size_function
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.batches import Batch
 from exdbsql.engine.query.binder.changes.triggers import has_instead_of, view_as_table
+from exdbsql.engine.query.codegen.change_steps import references_itself
+from exdbsql.engine.txn.large.pending_rows import PendingRows
+from exdbsql.engine.txn.large.spilling import sampled_size, spill_table
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean, quote_names
@@ -68,7 +75,9 @@ class CopyIn:
         self._binary = BinaryReader(kinds, copy.options.encoding) if copy.options.is_binary else None
         self._is_wanted = _condition(session, copy, table, self._columns)
         self._dates = DateOrder()
-        self._received = 0
+        self._table, self._pending = table, PendingRows(session.engine, table)
+        self._size_of_rows = rows_size_function(_input_table(table, self._columns))
+        self._received = self._decoded = 0
         self._is_cancelled = False
         session.copying = self
 
@@ -101,6 +110,7 @@ class CopyIn:
     def write_rows(self, rows: Iterable[Sequence[Any]]) -> None:
         """Rows of Python values; errors as :meth:`RowReader.add`."""
         self._carry_out(self._dates.examine, self._reader.add, rows)
+        self._carry_out(self._keep_rows)
 
     def finish(self) -> Answer:
         """Insert what was read; how many rows.
@@ -111,24 +121,24 @@ class CopyIn:
         """
         self._carry_out(self._dates.examine, self._feed, b"", True)
         self._session.copying = None
-        count = self._insert_rows(self._wanted_rows())
+        count = self._insert_rows()
         for notice in (*self._reader.notices(), *self._dates.notices()):
             self._session.notice(notice)
         if self._copy.file is None:
             self._session.record_copy(count)
         return Shape("COPY"), None, count, None
 
-    def _insert_rows(self, rows: list[tuple[Any, ...]]) -> int:
+    def _insert_rows(self) -> int:
         while True:
             planned = self._session.plan(self._insert)
             if _columns_of(_table_of(self._session, self._copy), self._copy) != self._columns:
                 raise type_mismatch([column.name for column in self._columns])
             with suppress(DefinitionsChanged):
-                return self._session.run_batch(planned, rows, self._inserting(planned))
+                return self._session.run_batch(planned, range(len(self._pending)), partial(self._run, planned))
 
     def abort(self, reason: str) -> None:
         """Give it up: what was written is forgotten, and an open transaction has failed."""
-        self._reader.rows.clear()
+        self._forget_rows()
         self._session.copying = None
         self._session.block.fail()
 
@@ -138,76 +148,93 @@ class CopyIn:
         elif data or self._received:  # write_rows needs no header
             self._add_decoded(self._binary.feed(data, last=last))
         self._received += len(data)
+        self._keep_rows()
         engine = self._session.engine
+        if engine.placement.allows_disk(self._table):
+            return
         if engine.memory_limit is not None and engine.memory_used + self._received > engine.memory_limit:
-            self._reader.rows.clear()
+            self._forget_rows()
             raise refuse_growth(engine.memory_limit, engine.memory_used, self._received)
         if engine.allowed_growth is not None and self._received > engine.allowed_growth:
-            self._reader.rows.clear()
+            self._forget_rows()
             raise refuse_for_lack_of_memory(self._received)
+
+    def _forget_rows(self) -> None:
+        self._reader.take()
+        self._pending = PendingRows(self._session.engine, self._table)
 
     def _add_decoded(self, decoded: Iterable[tuple[Any, ...]]) -> None:
         rows, lines = self._reader.rows, self._reader.lines
         try:
             for row in decoded:
+                self._decoded += 1
                 rows.append(row)
-                lines.append(len(rows))
+                lines.append(self._decoded)
         except DataError as error:
-            error.context = place(self._copy.table, len(rows) + 1)
+            error.context = place(self._copy.table, self._decoded + 1)
             raise
 
-    def _wanted_rows(self) -> list[tuple[Any, ...]]:
-        if self._is_wanted is None:
-            return self._reader.rows
-        return self._carry_out(self._filter, self._is_wanted)
+    def _keep_rows(self) -> None:
+        """Move the parsed rows that satisfy WHERE to the pending ones."""
+        rows, lines = self._reader.take()
+        if self._is_wanted is not None:
+            wanted = list(map(self._is_wanted, rows))
+            rows, lines = list(compress(rows, wanted)), list(compress(lines, wanted))
+        if rows:
+            self._pending.add(rows, sampled_size(rows, self._size_of_rows), lines)
 
-    def _filter(self, is_wanted: Callable[[tuple[Any, ...]], bool]) -> list[tuple[Any, ...]]:
-        reader = self._reader
-        kept = [at for at, row in enumerate(reader.rows) if is_wanted(row)]
-        lines = [reader.lines[at] for at in kept]
-        del reader.lines[:]
-        reader.lines.extend(lines)
-        reader.rows = [reader.rows[at] for at in kept]
-        return reader.rows
+    # --- the statement, and the row at which it fails ------------------------------------------------------------------
 
-    # --- which row it was ----------------------------------------------------------------------------------------------
+    def _run(self, planned: PlannedStatement, transaction: Transaction, _: object) -> int:
+        pending = self._pending
+        if pending.is_spilled and (store := transaction.definitions.tables.get(self._table.name)) is not None:
+            spill_table(transaction, store)
+        if planned.statement.calls_routines:
+            return self._insert_each(planned, transaction)
+        if pending.is_spilled and references_itself(_table_of(self._session, self._copy)):
+            with self._naming_line(planned, transaction, pending.batches()):
+                return _batch_of(planned).call(transaction, (map(planned.bind, pending.rows()),))
+        count = 0
+        for rows, lines in pending.batches():
+            with self._naming_line(planned, transaction, [(rows, lines)]):
+                count += planned.run_many(transaction, rows)
+        return count
 
-    def _inserting(self, planned: PlannedStatement) -> Callable[[Transaction, Sequence[Any]], int]:
-        def insert(transaction: Transaction, rows: Sequence[Any]) -> int:
-            if planned.statement.calls_routines:
-                return self._insert_each(planned, transaction, rows)
-            mark = transaction.savepoint()
-            try:
-                return planned.run_many(transaction, rows)
-            except (IntegrityError, DataError) as error:
-                if error.sqlstate != states.FOREIGN_KEY_VIOLATION:  # that is found when all rows are there
-                    transaction.rollback_to(mark)
-                    at = _first_wrong(planned, transaction, rows, error.sqlstate)
-                    if at is not None:
-                        error.context = place(self._copy.table, self._reader.lines[at], value=self._text_of(rows[at]))
+    @contextmanager
+    def _naming_line(
+        self, planned: PlannedStatement, transaction: Transaction, batches: Iterable[tuple[list[Row], Iterable[int]]]
+    ) -> Iterator[None]:
+        """Give the error of a block that inserts `batches` the line of its row."""
+        mark = transaction.savepoint()
+        try:
+            yield
+        except (IntegrityError, DataError) as error:
+            if error.sqlstate != states.FOREIGN_KEY_VIOLATION:  # that is found when all rows are there
+                transaction.rollback_to(mark)
+                for rows, lines in batches:
+                    if (at := _first_wrong(planned, transaction, rows, error.sqlstate)) is not None:
+                        error.context = place(self._copy.table, [*lines][at], value=self._text_of(rows[at]))
                         if self._copy.options.is_csv and all(value is None for value in rows[at]):
                             error.hint = BLANK_LINE
-                raise
+                        break
+            raise
 
-        return insert
-
-    def _insert_each(self, planned: PlannedStatement, transaction: Transaction, rows: Sequence[Any]) -> int:
+    def _insert_each(self, planned: PlannedStatement, transaction: Transaction) -> int:
         """Insert rows that routines can observe. The statement takes them one by one, so the line of an error is known."""
-        batch, current = planned.statement.batch.get(), list[int]()
-        if batch is None:
-            raise DefinitionsChanged
+        current: list[tuple[Row, int]] = []
 
         def bound() -> Iterator[tuple[Any, ...]]:
-            for at, row in enumerate(rows):
-                current[:] = [at]
-                yield planned.bind(row)
+            for rows, lines in self._pending.batches():
+                for pair in zip(rows, lines, strict=True):
+                    current[:] = [pair]
+                    yield planned.bind(pair[0])
             current.clear()
 
         try:
-            return batch.call(transaction, (bound(),))
+            return _batch_of(planned).call(transaction, (bound(),))
         except Error as error:
-            for at in current:
-                where = place(self._copy.table, self._reader.lines[at], value=self._text_of(rows[at]))
+            for row, line in current:
+                where = place(self._copy.table, line, value=self._text_of(row))
                 error.context = f"{error.context}\n{where}" if error.context else where
             raise
 
@@ -216,6 +243,12 @@ class CopyIn:
         options = replace(self._copy.options, encoding="utf-8")
         writer = RowWriter([column.name for column in columns], [column.type for column in columns], options)
         return writer.text([row]).decode().rstrip("\n")
+
+
+def _batch_of(planned: PlannedStatement) -> Batch:
+    if (batch := planned.statement.batch.get()) is None:
+        raise DefinitionsChanged
+    return batch
 
 
 def _first_wrong(planned: PlannedStatement, transaction: Transaction, rows: Sequence[Any], sqlstate: str) -> int | None:
@@ -322,6 +355,10 @@ def _insert_text(table: str, columns: Sequence[Column]) -> str:
     return f"INSERT INTO {table} ({names}) {overriding}VALUES ({places})"
 
 
+def _input_table(table: Table, columns: tuple[Column, ...]) -> Table:
+    return replace(table, columns=columns, primary_key=None, uniques=(), checks=(), foreign_keys=())
+
+
 def _condition(
     session: CommandSession, copy: Copy, table: Table, columns: tuple[Column, ...]
 ) -> Callable[[tuple[Any, ...]], bool] | None:
@@ -333,9 +370,8 @@ def _condition(
 
     names = [column.name for column in columns]
     text = check_expression(copy.where, table.name, table.column_names)
-    row = replace(table, columns=columns, primary_key=None, uniques=(), checks=(), foreign_keys=())
     try:
-        return condition_function(text, session.catalog, row)
+        return condition_function(text, session.catalog, _input_table(table, columns))
     except ProgrammingError as error:
         if error.sqlstate == states.UNDEFINED_COLUMN:
             raise NotSupportedError(

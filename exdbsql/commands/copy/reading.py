@@ -19,7 +19,6 @@ from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.records import END_OF_DATA, Records, check_ends
 from exdbsql.commands.copy.text_format import invalid_bytes, split_text, unescaped
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.gc_untracking import untrack
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
@@ -38,13 +37,12 @@ class RowReader:
         options: the format options.
 
     Attributes:
-        rows: the rows parsed so far.
+        rows: the rows parsed since the last `take`.
         lines: the last line number of each row.
     """
 
     def __init__(self, table: str, names: Sequence[str], kinds: Sequence[SqlType], options: CopyOptions) -> None:
         self.rows: list[tuple[Any, ...]] = []
-        untrack(self.rows)  # or each full collection would visit every row
         self.lines: array[int] = array("q")
         self._table = table
         self._names = names
@@ -58,6 +56,7 @@ class RowReader:
         self._header_lines = options.header_lines
         self._has_ended = False
         self._line = 0
+        self._noted: dict[int, tuple[Any, ...]] = {}
 
     def feed(self, data: bytes | str, *, last: bool = False) -> None:
         """Read more of the stream; `last`: there is no more.
@@ -94,9 +93,16 @@ class RowReader:
         before = self._records.rest.count("\n") + problem.object.count(b"\n", 0, problem.start)
         return self._placed(error, self._line + 1 + before)
 
+    def take(self) -> tuple[list[tuple[Any, ...]], Sequence[int]]:
+        """Return `rows` and `lines`, and empty them."""
+        rows, lines, self.rows, self.lines = self.rows, self.lines, [], array("q")
+        if self._options.is_csv:
+            advice.note_rows(self._noted, rows, lines)
+        return rows, lines
+
     def notices(self) -> list[str]:
-        """Notices about rows that were probably not meant as data."""
-        return advice.notices(self.rows, self.lines, self._sample, self._names, self._options)
+        """Notices about taken rows that were probably not meant as data."""
+        return advice.notices([*self._noted.values()], [*self._noted], self._sample, self._names, self._options)
 
     def _finish(self) -> str:
         rest = self._records.rest.rstrip("\n")

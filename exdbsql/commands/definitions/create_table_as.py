@@ -4,15 +4,22 @@ As in PostgreSQL, the table has no constraints. The query runs only on this node
 statement and the rows.
 """
 
+from collections.abc import Iterable
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.control import CreateTableAs
 from exdbsql.common.result import ColumnInfo
+from exdbsql.engine.mvcc.memory import rows_size_function
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.query.functions.conversions import unpadded_rows
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
+from exdbsql.engine.txn.large.pending_rows import PendingRows, sized_batches
+from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import insert_rows
 from exdbsql.schema.base.identifiers import quote_name
@@ -21,7 +28,9 @@ from exdbsql.schema.base.stored_names import schema_of
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.ddl_statements import CreateTable
 from exdbsql.schema.model.printer import storage_clause
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
@@ -47,7 +56,6 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     if statement.on_commit is None:
         schema = require_schema(transaction.below, schema_of(statement.name))
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
-    rows = session.run_nested(transaction, query, values) if statement.with_data else []
     types = [
         stored_type_sql(planned.type) if _has_own_text(planned.type.element or planned.type) else _type_text(column)
         for column, planned in zip(columns, query.statement.columns or (), strict=True)
@@ -59,12 +67,35 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     ending = storage_clause(statement.storage) + ending
     text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}){ending}"
     (made,) = parse_ddl(text, transaction.dictionary.all_types)
+    assert isinstance(made, CreateTable)
+    pending = PendingRows(session.engine, made.table)
+    if statement.with_data:
+        session.run_nested(transaction, query, values, partial(collect_rows, query, made.table, pending))
     transaction.execute_ddl(replace(made, role=session.settings.current_user))
-    if rows:
+    if pending:
+        store = transaction.table(statement.name)
         places = [at for at, column in enumerate(columns) if _is_stored_as_text(column)]
-        insert_rows(transaction, transaction.table(statement.name), unpadded_rows(rows, places))
+        if pending.is_spilled:
+            spill_table(transaction, store)
+        for rows, _ in pending.batches():
+            insert_rows(transaction, store, unpadded_rows(rows, places))
         transaction.end_statement()
-    return len(rows)
+    return len(pending)
+
+
+def _add_rows(pending: PendingRows, table: Table, rows: Iterable[Row]) -> None:
+    for batch, size in sized_batches(rows, rows_size_function(table)):
+        pending.add(batch, size)
+
+
+def collect_rows(
+    query: PlannedStatement, table: Table, pending: PendingRows, transaction: Transaction, values: Any
+) -> None:
+    """Add the result of a query to the pending rows of a table. The query streams if they may spill."""
+    may_stream = transaction._database.placement.allows_disk(table) and not query.writes
+    run = query.statement.stream.get() if may_stream else None
+    rows = None if run is None else run(transaction, values)
+    in_numeric_context(_add_rows, pending, table, query.statement.call(transaction, values) if rows is None else rows)
 
 
 def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[PlannedStatement, tuple[Any, ...]]:

@@ -6,7 +6,7 @@ An optimistic commit takes locks only on *guarded* tables and rows, which anothe
 import random
 import weakref
 from collections import defaultdict
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
 from math import inf
 from time import monotonic
@@ -18,12 +18,15 @@ from exdbsql.commands.configuration.setting_definitions import milliseconds
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.disk.spilled_writes import changed_among
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.large.spilling import MOST_KEYS
 from exdbsql.engine.txn.lock_needs import commit_needs, deferred_needs, rows_of
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
+from exdbsql.engine.txn.row_locker import Need
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.base.lock_modes import COMMIT, IMPLICIT, KEY_SHARE, PRIORITY
@@ -139,7 +142,11 @@ class SessionLocks(StatementLocks):
     def lock_deferred(self, transaction: Transaction) -> None:
         """With waiting locks, take those of the deferred checks."""
         if self.waits:
-            self.lock(need for change in changes_of(transaction) for need in deferred_needs(transaction, *change))
+            needs = (need for store, _ in changes_of(transaction) for need in deferred_needs(transaction, store))
+            self._lock_for(transaction, needs)
+
+    def _lock_for(self, transaction: Transaction, needs: Iterable[Need]) -> bool:
+        return self.lock_many(needs, MOST_KEYS) if transaction.is_bulk else self.lock(needs)
 
     def before_commit(self, transaction: Transaction) -> None:
         """Take the locks that a commit needs. Call it before every commit, if `guarded`.
@@ -165,14 +172,14 @@ class SessionLocks(StatementLocks):
             return
         changes, snapshot = changes_of(transaction), transaction.snapshot
         for store, writes in changes:
-            if store.changed_at > snapshot and store.changed_keys(snapshot, writes):
+            if store.changed_at > snapshot and changed_among(store, snapshot, writes):
                 return  # The commit fails without waiting.
-        needs = [need for store, writes in changes for need in commit_needs(transaction, store, writes)]
-        for space, keys, mode in sorted(needs, key=lambda need: need[0]):
+        needs = (need for store, _ in changes for need in commit_needs(transaction, store))
+        for space, keys, mode in needs if transaction.is_bulk else sorted(needs, key=lambda need: need[0]):
             own = self._held_keys(space, PRIORITY)
             if ALL in own or own.issuperset(keys) or not (locks_all or is_guarded(guarded, space, keys)):
                 continue
-            if not self.lock([(space, keys, _COMMIT_MODES.get(mode, COMMIT))]):
+            if not self._lock_for(transaction, [(space, keys, _COMMIT_MODES.get(mode, COMMIT))]):
                 name = self._engine.tables_by_id[space[1]].name if space[1] in self._engine.tables_by_id else ""
                 raise self.locked(f"a row of table {name}", name, began)
 

@@ -14,7 +14,7 @@ from functools import lru_cache
 from itertools import filterfalse
 from typing import Any, Final, NamedTuple
 
-from exdbsql.cluster.locks.table import LockRequest
+from exdbsql.cluster.locks.table import ALL, LockRequest
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
@@ -79,6 +79,15 @@ class StatementLocks(LockOwner):
         if local and not self._acquire(self._local, local):
             return False
         return cluster is None or not remote or self._acquire(cluster, remote)
+
+    def lock_many(self, needs: Iterable[Need], most: int) -> bool:
+        """Like `lock`, but lock all rows of a table instead of holding more than `most` in one mode."""
+        for space, keys, mode in needs:
+            held = self._held_keys(space, mode)
+            escalates = bool(keys) and space[0] == "row" and len(held) > most
+            if not self.lock([(space, [ALL] if escalates else keys, mode)]):
+                return False
+        return True
 
     def _missing(self, store: TableStore, space: Space, keys: Collection[Any], mode: int) -> tuple[Any, ...]:
         """The keys that no lock of the transaction covers."""

@@ -87,7 +87,8 @@ class CallStack:
         start, pinned, loops = txn.statement_start, None, len(self.loops)
         if start is None and (depth == 1 or not activation.is_volatile) and not activation.is_root:
             # The caller reads the transaction itself, so it must get its snapshot back.
-            pinned, txn.keeps_versions = (txn.keeps_versions, txn.snapshot, txn.position, len(txn.open_journal())), True
+            pinned = txn.keeps_versions, txn.snapshot, txn.position, txn.open_journal().position
+            txn.keeps_versions = True
         try:
             self.top = activation
             if start is not None and activation.is_volatile and not activation.is_series:
@@ -113,7 +114,7 @@ class CallStack:
                 self.end_loops(loops)
             if pinned is not None:
                 txn.keeps_versions = pinned[0]
-                if txn.snapshot != pinned[1] and len(txn.open_journal()) == pinned[3]:
+                if txn.snapshot != pinned[1] and txn.open_journal().position == pinned[3]:
                     txn.snapshot, txn.position = pinned[1:3]
 
     def fetching(self, work: Callable[[Any], Any], argument: object) -> Any:

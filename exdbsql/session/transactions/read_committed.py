@@ -55,6 +55,8 @@ _UNCHANGING: Final = frozenset(
 
 def kept_rows(rows: Sequence[Any]) -> Sequence[Any]:
     """Copy rows of parameters for a replay, because the program may change its own lists."""
+    if type(rows) is range:  # COPY numbers the rows, which it keeps itself.
+        return rows
     if {*map(type, rows)} <= {tuple, list} and {*map(type, chain.from_iterable(rows))} <= _UNCHANGING:
         return [*map(tuple, rows)]
     return [_kept(sendable(row)) for row in rows]

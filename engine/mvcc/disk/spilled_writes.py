@@ -1,0 +1,370 @@
+"""The writes of a large transaction to one table, on disk.
+
+Rows and index entries have the stored form of a table (:mod:`.contents`), so a commit only copies bytes or hands over
+the key spaces (:mod:`.bulk_commit`). In a log, the writes are a series of *parts*::
+
+    [codec, key positions, stored keys, stored rows, deleted keys]
+"""
+
+from bisect import bisect_right
+from collections.abc import (
+    Callable,
+    Collection,
+    ItemsView,
+    Iterable,
+    Iterator,
+    MutableMapping,
+    Sequence,
+    ValuesView,
+)
+from copy import copy
+from itertools import accumulate, chain, compress, islice
+from operator import add, itemgetter
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
+from exdbsql.engine.mvcc.disk.entry_keys import END, encode_bounds, encode_parts, encode_value
+from exdbsql.engine.mvcc.disk.key_sample import KeySample
+from exdbsql.engine.mvcc.disk.layouts import FIRST_TAG, Item, codec_of
+from exdbsql.engine.mvcc.disk.spilled_entries import SpilledEntries, identity_of
+from exdbsql.engine.mvcc.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.keys import value_reader
+from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.storage import Writes
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.types.codec import pack, unpack_tuples
+from exdbsql.schema.types.key_encoding import encode_key
+from exdbsql.schema.types.row_encoding import RowCodec
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.disk.bulk_commit import Progress
+
+PART_BYTES: Final = 256 << 10
+_PART_ROWS: Final = 2048
+_COUNTED: Final = 32
+_MOST_LISTED: Final = 100_000
+_payload: Final = itemgetter(slice(len(FIRST_TAG), None))
+
+
+class SpilledWrites(MutableMapping[Key, Row | None]):
+    """Maps keys to rows, or to None for a deletion. It iterates over the rows and then the deletions, in key order.
+
+    Without a `store`, the first change must be `add_part`, and index entries are built when they are first needed.
+
+    Attributes:
+        rows, row_count, size, sample: the stored rows, their number, their bytes and some of their keys.
+        deleted, deletions: the deleted keys and their number.
+        origins: see :mod:`exdbsql.engine.txn.moved_rows`.
+        progress: of the commit that applies the writes.
+    """
+
+    codec: RowCodec
+    origins: dict[Key, Key | None] | None = None
+    progress: "Progress | None" = None
+
+    def __init__(self, disk: Disk, store: TableStore | None = None) -> None:
+        self.disk, self.rows, self.deleted = disk, disk.new_space(), disk.new_space()
+        self.row_count = self.deletions = self.size = 0
+        self.sample = KeySample()
+        self._highest = b""  # No key above it was ever written, which saves a load in key order all lookups.
+        self._form: tuple[bytes, tuple[int, ...]] | None = None
+        self._entries: dict[object, SpilledEntries] = {}
+        self._last: Writes = {}  # The checks of a statement read the batch that it has just written.
+        self._unchanged: dict[int, KeySpace] = {}  # Copies share the writable handles until the first change.
+        self._unfinished: list[tuple[KeySpace, list[tuple[bytes, bytes | None]]]] = []
+        if store is not None:
+            self._use_form(codec_of(store).to_wire(), store.definition.key_positions)
+            for index in store.secondary_indexes():
+                self.entries(index)
+
+    def _use_form(self, codec: bytes, key_positions: Sequence[int]) -> None:
+        self.codec, self._form = RowCodec.from_wire(codec), (codec, tuple(key_positions))
+        self._key_of = value_reader(key_positions, True) if key_positions else None
+        self._encode = encode_parts if len(key_positions) > 1 else encode_key
+
+    def has_form_of(self, store: TableStore) -> bool:
+        """Whether the table would store these rows as the same bytes."""
+        return self._form == (codec_of(store).to_wire(), tuple(store.definition.key_positions))
+
+    def _decoded(self, datas: Iterable[bytes]) -> dict[Key, Any]:
+        rows = self.codec.decode_many(list(map(_payload, datas)))
+        if self._key_of is None:
+            return {row[-1]: row[:-1] for row in rows}
+        return dict(zip(map(self._key_of, rows), rows, strict=True))
+
+    # Reads by key
+
+    def __len__(self) -> int:
+        return self.row_count + self.deletions
+
+    def __contains__(self, key: object) -> bool:
+        if not self or (stored := self._encode(key)) > self._highest:
+            return False
+        return bool(key in self._last or self.rows.get(stored) or (self.deletions and self.deleted.get(stored)))
+
+    def __getitem__(self, key: Key) -> Row | None:
+        return self.held((key,))[key]
+
+    def held(self, keys: Collection[Key]) -> dict[Key, Row | None]:
+        """Return the writes of those keys that have one."""
+        last = self._last
+        if all(map(last.__contains__, keys)):
+            return {key: last[key] for key in keys}
+        if not self or min(stored := list(map(self._encode, keys))) > self._highest:
+            return {}
+        found = self._decoded(filter(None, self.rows.get_many(stored)))
+        if self.deletions:
+            found.update(dict.fromkeys(compress(keys, self.deleted.get_many(stored))))
+        return found
+
+    def batches(self) -> Iterator[dict[Key, Row | None]]:
+        """Yield all writes in batches of bounded rows and bytes."""
+        for _, datas in self.rows.batches():
+            yield self._decoded(datas)
+        for _, datas in self.deleted.batches() if self.deletions else ():
+            yield dict.fromkeys(map(unpack_tuples, datas))
+
+    def __iter__(self) -> Iterator[Key]:
+        return chain.from_iterable(self.batches())
+
+    def items(self) -> ItemsView[Key, Row | None]:
+        return _Items(self)
+
+    def values(self) -> ValuesView[Row | None]:
+        return _Values(self)
+
+    # Reads by index
+
+    def entries(self, index: Index) -> SpilledEntries:
+        """Return the entries of the rows in a secondary index, which are built if they are missing."""
+        if (entries := self._entries.get(identity_of(index))) is None:
+            entries = SpilledEntries(index, self.disk.new_space())
+            for stored_keys, datas in self.rows.batches() if self.row_count else ():
+                if preempted:
+                    give_way()
+                entries.space.write(entries.of(stored_keys, self._decoded(datas).values()))
+            self._entries[identity_of(index)] = entries
+        return entries
+
+    def keys_with(self, index: Index, value: Any, limit: int | None = None) -> list[Key]:
+        """Return the first keys of the rows with a value."""
+        if index.is_primary:
+            return [] if self.get(value) is None else [value]
+        if value is OUTSIDE:
+            return []
+        start = encode_value(index, value)
+        return [key for key, _ in islice(self._between(index, start, start + END, False, limit or BATCH_KEYS), limit)]
+
+    def index_range(self, index: Index, near: Bound, far: Bound, reverse: bool, size: int) -> Iterator[Item]:
+        """Yield the keys and rows of the first `size` distinct entries from `near` towards `far`."""
+        bounds = encode_bounds(
+            index, *[bound and (bound[0], bound[1]) for bound in (near, far)[:: -1 if reverse else 1]]
+        )
+        previous: object = [OUTSIDE]
+        for item in self._between(index, *bounds, reverse, size + 1):
+            if (value := [index.value_of(item[1])]) != previous:
+                previous, size = value, size - 1
+            if size < 0:
+                return
+            yield item
+
+    def _between(self, index: Index, start: bytes, stop: bytes, reverse: bool, count: int) -> Iterator[Item]:
+        space = self.rows if index.is_primary else self.entries(index).space
+        while (batch := space.read(start, stop, reverse, min(count, BATCH_KEYS)))[0]:
+            positions, values = batch
+            yield from self._decoded(values if index.is_primary else self.rows.get_many(values)).items()
+            start, stop = (start, positions[-1]) if reverse else (positions[-1] + b"\0", stop)
+            count *= 2
+
+    def estimate(self, index: Index, start: Bound, stop: Bound) -> int:
+        """Count the rows of a short range. A long one is taken for a tenth of all."""
+        space = self.rows if index.is_primary else self.entries(index).space
+        count = len(space.read(*encode_bounds(index, start, stop), False, _COUNTED)[0])
+        return count if count < _COUNTED else max(count, self.row_count // 10)
+
+    # Changes
+
+    def __setitem__(self, key: Key, row: Row | None) -> None:
+        self.update({key: row})
+
+    def __delitem__(self, key: Key) -> None:
+        if key not in self:
+            raise KeyError(key)
+        self.discard([key])
+
+    def update(self, writes: Writes) -> None:  # type: ignore[override]  # only a mapping
+        """Store rows and deletions."""
+        rest = iter(writes.items())
+        while batch := dict(islice(rest, BATCH_KEYS)):
+            rows = {key: row for key, row in batch.items() if row is not None}
+            whole = rows.values() if self._key_of else [(*row, key) for key, row in rows.items()]
+            datas = list(map(FIRST_TAG.__add__, self.codec.encode_many(whole)))
+            deleted = [key for key in batch if key not in rows] if len(rows) < len(batch) else []
+            self._change(list(map(self._encode, rows)), datas, rows.values(), deleted)
+            self._last = batch
+
+    def discard(self, keys: Sequence[Key]) -> None:
+        """Forget the writes of some keys."""
+        for at in range(0, len(keys), BATCH_KEYS):
+            self._change([], [], (), (), keys[at : at + BATCH_KEYS])
+
+    def _change(
+        self,
+        stored_keys: Sequence[bytes],
+        datas: Sequence[bytes],
+        rows: Collection[Row],
+        deleted: Sequence[Key],
+        discarded: Sequence[Key] = (),
+    ) -> None:
+        """Compute all effects, and then write them. After a failure in between, the next change writes them again."""
+        self.thaw()
+        self._finish()
+        marks = {self._encode(key): pack(key) for key in deleted}
+        touched = [*stored_keys, *marks, *map(self._encode, discarded)]
+        known = [key for key in touched if key <= self._highest]
+        old = {key: data for key, data in zip(known, self.rows.get_many(known), strict=True) if data}
+        old_rows = self._decoded(old.values()).values()
+        unmarked = list(compress(known, self.deleted.get_many(known))) if self.deletions else []
+        effects = [
+            (self.rows, _replacing(old, zip(stored_keys, datas, strict=True))),
+            (self.deleted, _replacing(unmarked, marks.items())),
+        ]
+        for one in self._entries.values():
+            effects.append((one.space, _replacing(dict(one.of(old, old_rows)), one.of(stored_keys, rows))))
+        self._last, self._highest = {}, max([self._highest, *touched])
+        self.sample.keys.difference_update(old)
+        self.sample.add(stored_keys)
+        self._unfinished, self.row_count, self.deletions, self.size = (
+            effects,
+            self.row_count + len(datas) - len(old),
+            self.deletions + len(marks) - len(unmarked),
+            self.size + sum(map(len, datas)) - sum(map(len, old.values())),
+        )
+        self._finish()
+
+    def _finish(self) -> None:
+        for space, pairs in self._unfinished:
+            if pairs:
+                space.write(pairs)
+        self._unfinished = []
+
+    # Copies
+
+    def copy(self) -> "SpilledWrites":
+        """Return a copy at constant cost. If both are changed afterwards, the second one copies the bytes."""
+        if not self.rows.is_frozen:
+            spaces = self.rows, self.deleted, *(one.space for one in self._entries.values())
+            self._unchanged.update({space.number: space for space in spaces})
+        other = copy(self)
+        other.sample = KeySample(self.sample.threshold, self.sample.keys)
+        other._replace_spaces(KeySpace.pinned)
+        return other
+
+    def thaw(self) -> None:
+        """Make the key spaces writable, and hide their later changes from all copies."""
+        shared, self._unchanged = self._unchanged, {}
+        unchanged = shared.copy()
+        shared.clear()
+        if self.rows.is_frozen:
+            self._replace_spaces(lambda one: unchanged[one.number].fork() if one.number in unchanged else _copied(one))
+
+    def _replace_spaces(self, new: Callable[[KeySpace], KeySpace]) -> None:
+        self.rows, self.deleted, self._entries = (
+            new(self.rows),
+            new(self.deleted),
+            {name: SpilledEntries(one.index, new(one.space), one.has_failed) for name, one in self._entries.items()},
+        )
+
+    def drop_entries(self) -> None:
+        """Free the index entries."""
+        self._entries, self._last = {}, {}
+
+    # Logs and checkpoints
+
+    def parts(self) -> Iterator[bytes]:
+        """Yield the writes as parts of about `PART_BYTES` at most, or of one larger row."""
+        for stored_keys, datas in _bounded(self.rows):
+            yield pack([*(self._form or ()), stored_keys, datas, ()])
+        for _, datas in _bounded(self.deleted):
+            yield pack([*(self._form or ()), (), (), datas])
+
+    def add_part(self, part: bytes) -> None:
+        """Store the writes of a part. Invalid data raises ProtocolError."""
+        try:
+            codec, key_positions, stored_keys, datas, deleted = unpack_tuples(part)
+            if not self:
+                self._use_form(codec, key_positions)
+            if self._form != (codec, key_positions) or len(stored_keys) != len(datas):
+                raise ValueError("it does not fit the earlier parts")
+            rows = self._decoded(datas).values() if self._entries else ()
+            self._change(stored_keys, datas, rows, list(map(unpack_tuples, deleted)))
+        except (TypeError, ValueError, IndexError) as problem:
+            raise ProtocolError(f"invalid part of a large commit: {problem}") from problem
+
+    def saved_state(self) -> list[Any]:
+        """Describe the writes, for a copy of the disk that is saved before their next change."""
+        self.thaw()
+        figures = self.row_count, self.deletions, self.size, self._highest
+        return [self.rows.number, self.deleted.number, self._form, figures, self.sample.threshold, [*self.sample.keys]]
+
+    @staticmethod
+    def open_saved(disk: Disk, state: Sequence[Any]) -> "SpilledWrites":
+        """The inverse of `saved_state`, on a restored disk."""
+        rows, deleted, form, figures, *sample = state
+        writes = SpilledWrites(disk)
+        writes.rows, writes.deleted, writes.sample = disk.space(rows), disk.space(deleted), KeySample(*sample)
+        writes.row_count, writes.deletions, writes.size, writes._highest = figures
+        if form is not None:
+            writes._use_form(*form)
+        return writes
+
+
+class _Items(ItemsView[Key, Row | None]):
+    def __init__(self, writes: SpilledWrites) -> None:
+        super().__init__(writes)
+        self._batches = writes.batches
+
+    def __iter__(self) -> Iterator[tuple[Key, Row | None]]:
+        return chain.from_iterable(batch.items() for batch in self._batches())
+
+
+class _Values(ValuesView[Row | None]):
+    def __init__(self, writes: SpilledWrites) -> None:
+        super().__init__(writes)
+        self._batches = writes.batches
+
+    def __iter__(self) -> Iterator[Row | None]:
+        return chain.from_iterable(batch.values() for batch in self._batches())
+
+
+def _replacing(old: Iterable[bytes], new: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes | None]]:
+    return [*dict.fromkeys(old).items(), *new]
+
+
+def _copied(space: KeySpace) -> KeySpace:
+    other = space.disk.new_space()
+    for batch in space.batches():
+        other.write(zip(*batch, strict=True))
+    return other
+
+
+def _bounded(space: KeySpace) -> Iterator[tuple[list[bytes], list[bytes]]]:
+    for keys, values in space.batches(count=_PART_ROWS):
+        ends, start = [0, *accumulate(map(add, map(len, keys), map(len, values)))], 0
+        while start < len(keys):
+            stop = max(bisect_right(ends, ends[start] + PART_BYTES) - 1, start + 1)
+            yield keys[start:stop], values[start:stop]
+            start = stop
+
+
+def changed_among(store: TableStore, snapshot: int, writes: Writes) -> list[Key]:
+    """Return the written keys that commits after a snapshot have changed."""
+    if type(writes) is not SpilledWrites:
+        return store.changed_keys(snapshot, writes)
+    if store.version_count() < min(len(writes), _MOST_LISTED):
+        return list(writes.held(store.changed_keys(snapshot)))
+    return [key for batch in writes.batches() for key in store.changed_keys(snapshot, batch)]

@@ -1,0 +1,100 @@
+"""Holds the rows that a statement has read or computed, and has yet to insert."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.disk.record_file import RecordFile
+from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.txn.large.spilling import Measure, measure_of, must_spill, sampled_size, spill_table
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.column_batches import BATCH_ROWS, pack_batches, unpack_batch
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.state import EngineState
+
+BATCH_BYTES: Final = 1 << 20
+_FIRST_ROWS: Final = 16
+
+
+class PendingRows:
+    """Rows for a table, in memory or, once they are too large, in a file. Either all or none have a label.
+
+    Attributes:
+        size: their estimated bytes.
+    """
+
+    def __init__(self, database: "EngineState", table: Table) -> None:
+        self._database, self._table = database, table
+        self._held: list[tuple[list[Row], Sequence[Any] | None]] = []
+        self._file: RecordFile | None = None
+        self._count = self.size = 0
+
+    def __len__(self) -> int:
+        return self._count
+
+    @property
+    def is_spilled(self) -> bool:
+        """Whether the rows are in the file."""
+        return self._file is not None
+
+    def add(self, rows: list[Row], size: int, labels: Sequence[Any] | None = None) -> None:
+        """Take over a batch of rows."""
+        untrack(rows)
+        self._held.append((rows, labels))
+        self._count += len(rows)
+        self.size += size
+        if self._file is None and self._table.columns and must_spill(self._database, self._table, self.size):
+            self._file = RecordFile(self._database.disk)
+        if self._file is not None:
+            for held, their_labels in self._held:
+                for record in pack_batches(their_labels, held):
+                    self._file.append(record)
+            self._held.clear()
+
+    def batches(self) -> Iterator[tuple[list[Row], Iterable[Any]]]:
+        """Yield rows with their labels, in their order. All rows in memory are one batch."""
+        if self._file is None:
+            rows = list(chain.from_iterable(rows for rows, _ in self._held))
+            untrack(rows)
+            yield rows, chain.from_iterable(labels or () for _, labels in self._held)
+            return
+        for labels, columns in map(unpack_batch, self._file):
+            if preempted:
+                give_way()
+            yield list(zip(*columns, strict=True)), labels or ()
+
+    def rows(self) -> Iterator[Row]:
+        """Iterate over all rows."""
+        return chain.from_iterable(rows for rows, _ in self.batches())
+
+
+def sized_batches(rows: Iterable[Row], measure: Measure) -> Iterator[tuple[list[Row], int]]:
+    """Yield batches of about `BATCH_BYTES` at most, with their sizes."""
+    rest, count = iter(rows), _FIRST_ROWS
+    while batch := list(islice(rest, count)):
+        yield batch, (size := sampled_size(batch, measure))
+        count = min(BATCH_ROWS, BATCH_BYTES * len(batch) // (size + 1) + 1)
+
+
+def source_batches(txn: Transaction, store: TableStore, rows: Iterable[Row], reads: bool) -> Iterator[list[Row]]:
+    """Yield the source rows of an INSERT: as one batch, or in bounded ones if they must spill.
+
+    A source that `reads` the database is exhausted first, so that neither the writes nor a wait can affect it.
+    """
+    if not txn._database.placement.allows_disk(store.definition):
+        yield store.sharing.many(rows)
+        return
+    pending, batches = PendingRows(txn._database, store.definition), sized_batches(rows, measure_of(store))
+    for batch, size in batches:
+        pending.add(batch if store.is_on_disk or pending.is_spilled else store.sharing.many(batch), size)
+        if pending.is_spilled and not reads:
+            break
+    if pending.is_spilled:
+        spill_table(txn, store)
+    for batch, _ in chain(pending.batches(), batches):
+        yield batch

@@ -1,0 +1,103 @@
+"""Decides when the writes of a transaction move to disk, and bounds what else it keeps for each row.
+
+A transaction is *bulk* once it has written `BULK_BYTES` to spilled buffers. From then on:
+
+1. It locks no new keys and unique values. The commit finds a collision, as it does without waiting locks.
+2. It locks all rows of a referenced table instead of very many.
+3. READ COMMITTED does not run its statements again after a conflict.
+4. SERIALIZABLE counts very many reads of one table as a scan.
+"""
+
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING, Final
+from weakref import WeakKeyDictionary
+
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.memory import rows_size_function
+from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.model.table import Table
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.transaction import Transaction
+
+BULK_BYTES: Final = 1 << 20
+MOST_KEYS: Final = 20_000
+"""The limit of rules 2 and 4."""
+
+UNMEASURED_ROWS: Final = 32
+"""Without a memory limit, the size of so small a buffer is not counted."""
+
+_GRACE: Final = 4
+"""Rows for a table that stays in memory may take so many times `spill_bytes`. They would only be read back."""
+_EARLY_BYTES: Final = 8 << 20
+"""More memory gains nothing for rows that go to disk anyway."""
+_SAMPLE_STEP: Final = 13
+
+Measure = Callable[[Iterable[Row]], int]
+_measures: Final[WeakKeyDictionary[TableStore, Measure]] = WeakKeyDictionary()
+
+
+def measure_of(store: TableStore) -> Measure:
+    """Return a function that estimates the bytes of rows, also without a memory limit."""
+    if store.size_of is not None:
+        return store.size_of_rows
+    return _measures.get(store) or _measures.setdefault(store, rows_size_function(store.definition))
+
+
+def sampled_size(rows: list[Row], measure: Measure) -> int:
+    """Estimate the bytes of rows from a sample."""
+    sample = rows[::_SAMPLE_STEP]
+    return measure(sample) * len(rows) // len(sample) if rows else 0
+
+
+def must_spill(database: "EngineState", table: Table, size: int) -> bool:
+    """Whether so many estimated bytes of uncommitted rows belong on disk."""
+    placement = database.placement
+    if size <= min(placement.spill_bytes, _EARLY_BYTES) or not placement.allows_disk(table):
+        return False
+    store = database.tables.get(table.name)
+    if (store is not None and store.is_on_disk) or database.allowed_growth is not None:
+        return True
+    has_grace = size <= _GRACE * placement.spill_bytes and not database.in_cluster
+    return size > placement.spill_bytes and (not has_grace or placement.wants_disk(table, size))
+
+
+def spill_table(txn: "Transaction", store: TableStore) -> None:
+    """Keep the writes to a table on disk from now on."""
+    overlay = txn.by_table.setdefault(store, Overlay(store))
+    if not overlay.is_spilled:
+        writes = SpilledWrites(txn._database.disk, store)
+        writes.update(overlay.writes)
+        overlay.writes, overlay.indexed, txn.has_spilled = writes, None, True
+        _schedule_review(txn)
+
+
+def _schedule_review(txn: "Transaction") -> None:
+    """The next review comes when `bytes_bound` exceeds `review_offset` by `spill_bytes`."""
+    earlier = max(txn._database.placement.spill_bytes - _EARLY_BYTES, 0) if txn.has_spilled else 0
+    txn.review_offset = txn.bytes_bound - earlier
+
+
+def review(txn: "Transaction") -> None:
+    """Spill the largest buffers if all together are too large, and then the journal."""
+    database, overlays = txn._database, txn.by_table.values()
+    movable = [one for one in overlays if not one.is_spilled and database.placement.allows_disk(one.store.definition)]
+    for overlay in movable:
+        if overlay.rewritten:
+            overlay.size = measure_of(overlay.store)(filter(None, overlay.writes.values()))
+    size = sum(overlay.size for overlay in movable)
+    for overlay in sorted(movable, key=lambda one: -one.size):
+        if overlay.size * len(movable) >= size and must_spill(database, overlay.store.definition, size):
+            spill_table(txn, overlay.store)
+            size -= overlay.size
+    txn.bytes_bound = sum(one.size for one in overlays if not one.is_spilled)
+    _schedule_review(txn)
+    if spilled := sum(one.size for one in overlays if one.is_spilled):
+        if txn.journal:
+            txn.journal.spill(database.disk)
+        if spilled >= BULK_BYTES:
+            txn.is_bulk, txn.log = True, None
+            txn.limit_reads(MOST_KEYS)
