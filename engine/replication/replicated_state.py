@@ -17,9 +17,10 @@ Export uses a read-only transaction, so later entries can be applied meanwhile.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from itertools import chain, islice
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.mvcc.disk.row_batches import row_batches
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.certification import Remembered
@@ -92,10 +93,7 @@ def _chunks(
         yield pack(["head", FORMAT, transaction.position, dictionary_to_wire(dictionary)])
         sent = 0
         live = [store for store in tables.values() if store.kind is TableKind.REPLICATED]
-        for store in live:
-            rows = {} if store.definition.id in without else store.rows_at(transaction.snapshot)
-            if store is live[-1]:
-                transaction.end()  # each commit keeps versions for it
+        for store, rows in _frozen_rows(transaction, [one for one in live if one.definition.id not in without]):
             sent += len(rows)
             yield from table_chunks(store, rows, max_rows, max_bytes, by_column)
         yield from (pack([kind, content]) for kind, content in sequences.items() if content)
@@ -107,15 +105,30 @@ def _chunks(
         transaction.end()
 
 
+def _frozen_rows(transaction: Transaction, stores: list[TableStore]) -> Iterator[tuple[TableStore, Mapping[Key, Row]]]:
+    """Yield the rows of each table, and end the transaction early, because each commit keeps versions for it.
+
+    Tables in memory are copied one at a time. Tables on disk are pinned, and come last.
+    """
+    pinned = {store: store.rows_at(transaction.snapshot) for store in stores if store.is_on_disk}
+    copied = [store for store in stores if store not in pinned]
+    for store in copied:
+        rows = store.rows_at(transaction.snapshot)
+        if store is copied[-1]:
+            transaction.end()
+        yield store, rows
+    transaction.end()
+    yield from pinned.items()
+
+
 def table_chunks(
     store: TableStore, rows: Mapping[Key, Row], max_rows: int, max_bytes: int, by_column: bool = False
 ) -> Iterator[bytes]:
     """These rows of a table, which nobody changes meanwhile, as chunks within the bounds; 0 bytes: any size."""
     by_column = by_column and suits_columns(min(len(rows), max_rows), len(store.definition.columns))
-    keys, values = iter(rows), iter(rows.values())
-    while batch := list(islice(values, max_rows)):
-        row_ids = None if store.key_of is not None else list(islice(keys, max_rows))
-        yield from _row_chunks(store.definition.id, row_ids, batch, max_bytes, by_column)
+    for keys, values in row_batches(rows, max_rows):
+        row_ids = None if store.key_of is not None else keys
+        yield from _row_chunks(store.definition.id, row_ids, values, max_bytes, by_column)
 
 
 def _row_chunks(

@@ -10,7 +10,7 @@ from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.replication.received_tables import ReceivedTables
 from exdbsql.engine.replication.replicated_state import FORMAT
 from exdbsql.engine.txn.certification import CertificationHistory
@@ -82,7 +82,7 @@ class SnapshotImport:
         elif kind == "sequence versions":
             self._sequence_versions = [(int(one), int(n), gap and int(gap)) for one, n, gap in parts[0]]
         elif kind == "end":
-            self.is_complete = self._tables.count() == parts[0]
+            self.is_complete = self._tables.finish() == parts[0]
         else:
             raise ProtocolError(f"unknown chunk {kind!r} in a snapshot")
 
@@ -139,11 +139,13 @@ class SnapshotImport:
 
 def _node_local_writes(database: "EngineState", committed: Iterable[PreparedCommit]) -> Changes:
     """What these commits have changed of LOCAL and DISTRIBUTED tables; they are not pending any more."""
-    by_store: dict[TableStore, dict[Key, Row | None]] = {}
+    by_store: dict[TableStore, Any] = {}
     for prepared in committed:
         if prepared.is_open:
             for store, writes in node_local_writes(database, prepared):
-                by_store.setdefault(store, {}).update(writes)
+                smaller, larger = sorted((by_store.get(store, {}), writes), key=len)  # their keys are disjoint
+                by_store[store] = larger.copy()  # a copy of spilled writes stays on disk
+                by_store[store].update(smaller)
             database.close_prepared(prepared)
     return list(by_store.items())
 
@@ -155,7 +157,7 @@ def _install_history(database: "EngineState", memory: list[tuple[int, int, int, 
     database.certification = CertificationHistory(rules=database.certification.rules)
     for position, origin, table_id, keys in memory:
         store = database.tables_by_id[table_id]
-        if store.key_of is not None:  # the objects of the rows replace the decoded keys
+        if store.key_of is not None and not store.is_on_disk:  # the objects of the rows replace the decoded keys
             keys = [key if (row := store.newest(key)) is None else store.key_of(row) for key in keys]
         store.touched.update(dict.fromkeys(keys, (position, origin)))
         database.certification.note(position, origin, store, keys)

@@ -4,13 +4,18 @@ A node that prepares each chunk on arrival keeps answering its leader, however l
 acknowledgements also limit the sender to its own speed.
 """
 
+import logging
 from collections.abc import Iterator
 from functools import partial
+from time import monotonic
 
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.durability.progress import INTERVAL_S
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
 from exdbsql.schema.base.decimal_context import in_own_context
+
+log = logging.getLogger("exdbsql.cluster")
 
 
 class IncomingState:
@@ -24,6 +29,7 @@ class IncomingState:
     def __init__(self, engine: Engine) -> None:
         self.records: list[bytes] = []
         self.tables = SnapshotImport(engine)
+        self._size, self._logged_at = 0, monotonic()
 
     @classmethod
     def of(cls, engine: Engine, chunks: Iterator[bytes]) -> "IncomingState":
@@ -44,11 +50,15 @@ class IncomingState:
 
     @in_own_context
     def append(self, chunk: bytes, /) -> None:
-        """Call `add` from any thread. The definitions may need a deep stack."""
+        """Call `add` from any thread, and log the progress. The definitions may need a deep stack."""
         if is_head(chunk):
             with_room(partial(self.add, chunk))
         else:
             self.add(chunk)
+        self._size += len(chunk)
+        if monotonic() >= self._logged_at + INTERVAL_S:
+            self._logged_at = monotonic()
+            log.info("receiving the snapshot of log position %d: %.0f MB", self.tables.position, self._size / 1e6)
 
     def __iter__(self) -> Iterator[bytes]:
         reference = _Reference()

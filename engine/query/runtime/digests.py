@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from hashlib import blake2b
 from typing import Any
 
+from exdbsql.engine.txn.table_scan import TableScan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.model.access import ObjectKey
@@ -24,8 +25,12 @@ def table_digest(transaction: Transaction, name: str) -> str:
     """
     store = transaction.table(name)
     transaction.access_to(name).require_use(transaction.given_values.current_user, ObjectKey("table", name), "SELECT")
-    rows = transaction.rows(store)
-    return digest_text(hash_sum(rows), len(rows))
+    transaction.record_scan(store)
+    total = count = 0
+    for rows in TableScan(transaction, store).batches():
+        total += hash_sum(rows)
+        count += len(rows)
+    return digest_text(total, count)
 
 
 def hash_sum(rows: Iterable[Sequence[Any]]) -> int:
