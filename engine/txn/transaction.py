@@ -193,6 +193,8 @@ class Transaction(Reads):
             size = spilling.sampled_size([*filter(None, rows.values())], spilling.measure_of(store))
         else:
             return
+        if store.is_on_disk:
+            size = max(size, spilling.replaced_bytes(store, len(rows)))
         overlay.size += size
         self.bytes_bound += size
         if self.bytes_bound > self.review_offset + self._database.placement.spill_bytes:

@@ -1,6 +1,7 @@
 """The entries of spilled rows in one secondary index."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
+from operator import itemgetter
 from typing import Any
 
 from exdbsql.engine.disk.key_space import KeySpace
@@ -8,6 +9,7 @@ from exdbsql.engine.mvcc.disk.entry_keys import END, encode_value, entry_keys
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.errors import Error
+from exdbsql.schema.types.key_encoding import encode_key
 
 
 def identity_of(index: Index) -> object:
@@ -25,9 +27,12 @@ class SpilledEntries:
     def __init__(self, index: Index, space: KeySpace, has_failed: bool = False) -> None:
         self.index, self.space, self.has_failed = index, space, has_failed
 
-    def of(self, stored_keys: Iterable[bytes], rows: Iterable[Row]) -> list[tuple[bytes, bytes]]:
+    def of(self, stored_keys: Collection[bytes], rows: Collection[Row]) -> list[tuple[bytes, bytes]]:
         """Return the entries of some rows, each with its stored key."""
         index, pairs = self.index, zip(stored_keys, rows, strict=True)
+        if type(index) is Index and not any(null.is_low for null in index.order.nulls):  # faster column by column
+            columns = (map(encode_key, map(itemgetter(at), rows)) for at in index.positions)
+            return list(zip(map(b"".join, zip(*columns, stored_keys, strict=True)), stored_keys, strict=True))
         value_of = self._computed if index.is_computed else index.value_of
         return [(entry, key) for key, row in pairs for entry in entry_keys(index, key, row, value_of)]
 

@@ -20,7 +20,7 @@ from collections.abc import (
 from copy import copy
 from itertools import accumulate, chain, compress, islice
 from operator import add, itemgetter
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
@@ -107,7 +107,18 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         return bool(key in self._last or self.rows.get(stored) or (self.deletions and self.deleted.get(stored)))
 
     def __getitem__(self, key: Key) -> Row | None:
-        return self.held((key,))[key]
+        if (row := self.get(key, OUTSIDE)) is OUTSIDE:
+            raise KeyError(key)
+        return cast("Row | None", row)
+
+    def get(self, key: Key, default: Any = None) -> Any:
+        if key in self._last:
+            return self._last[key]
+        if not self._highest or (stored := self._encode(key)) > self._highest:
+            return default
+        if data := self.rows.get(stored):
+            return self._decoded((data,)).popitem()[1]
+        return None if self.deletions and self.deleted.get(stored) else default
 
     def held(self, keys: Collection[Key]) -> dict[Key, Row | None]:
         """Return the writes of those keys that have one."""

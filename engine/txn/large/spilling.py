@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING, Final
 from weakref import WeakKeyDictionary
 
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.memory import rows_size_function
+from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.memory import COLUMN_BYTES, ROW_BYTES, rows_size_function
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
@@ -53,6 +54,15 @@ def sampled_size(rows: list[Row], measure: Measure) -> int:
     return measure(sample) * len(rows) // len(sample) if rows else 0
 
 
+def replaced_bytes(store: TableStore, count: int) -> int:
+    """Estimate the old rows of a table on disk that a commit reads into memory, unless its writes are spilled."""
+    if not isinstance(store, DiskStore):
+        return 0
+    return count * (
+        ROW_BYTES + COLUMN_BYTES * len(store.definition.columns) + store.stored_bytes() // (store.count() or 1)
+    )
+
+
 def must_spill(database: "EngineState", table: Table, size: int) -> bool:
     """Whether so many estimated bytes of uncommitted rows belong on disk."""
     placement = database.placement
@@ -87,7 +97,8 @@ def review(txn: "Transaction") -> None:
     movable = [one for one in overlays if not one.is_spilled and database.placement.allows_disk(one.store.definition)]
     for overlay in movable:
         if overlay.rewritten:
-            overlay.size = measure_of(overlay.store)(filter(None, overlay.writes.values()))
+            size = measure_of(overlay.store)(filter(None, overlay.writes.values()))
+            overlay.size = max(size, replaced_bytes(overlay.store, len(overlay.writes)))
     size = sum(overlay.size for overlay in movable)
     for overlay in sorted(movable, key=lambda one: -one.size):
         if overlay.size * len(movable) >= size and must_spill(database, overlay.store.definition, size):
