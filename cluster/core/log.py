@@ -54,6 +54,11 @@ class Log:
         self.last_index += 1
         self.size += len(entry.data) + ENTRY_OVERHEAD
 
+    def replace(self, index: int, entry: Entry) -> None:
+        """Exchange a placeholder and its entry (:mod:`exdbsql.cluster.replica.long_log`)."""
+        self.size += len(entry.data) - len(self.entry(index).data)
+        self._entries[index - self.base_index - 1] = entry
+
     def truncate_from(self, index: int) -> None:
         """Drop the entries from `index` on."""
         assert index > self.base_index, f"entry {index} is compacted away (up to {self.base_index})"

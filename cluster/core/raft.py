@@ -554,6 +554,11 @@ class Core:
         if target <= log.base_index:
             return
         self.leading.keep_backlog(target)
+        self.compact_to(target)
+
+    def compact_to(self, target: int) -> None:
+        """Discard the applied entries up to `target`."""
+        log = self.log
         log.compact_to(target)
         self.begun = {t: leader for t, leader in self.begun.items() if t >= log.base_term}
         while len(self.configurations) > 1 and self.configurations[1].log_index <= target:

@@ -100,6 +100,8 @@ class Saved(NamedTuple):
     cluster: int = 0
     """The same for the cluster's id; 0: the marker says it."""
     outcomes: OutcomeMark | None = None
+    spooled: Iterable[bytes] = ()
+    """The commands for which `entries` has placeholders (:mod:`exdbsql.cluster.replica.long_log`)."""
 
 
 class PhaseChanged(NamedTuple):

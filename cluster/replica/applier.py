@@ -123,8 +123,7 @@ class Applier:
             self.missed = True
             return
         if self._machine_level != self.agreements.feature_level:
-            self._machine_level = self.agreements.feature_level
-            self._machine.use_level(self._machine_level)
+            self._pass_level()
         origin = _of_fields(Origin, (entry.node_id, entry.incarnation, entry.number))
         epoch, command = split_epoch(entry.data)
         has_lost_locks = epoch is not None and epoch < self.agreements.first_epochs.get(entry.node_id, NO_EPOCH)
@@ -134,6 +133,10 @@ class Applier:
         self.duplicates.record(entry, result is None or not isinstance(result, Exception))
         if entry.node_id == self._node_id:
             self._settle(entry.node_id, entry.incarnation, entry.number, result)
+
+    def _pass_level(self) -> None:
+        self._machine_level = self.agreements.feature_level
+        self._machine.use_level(self._machine_level)
 
     def _apply_own(self, index: int, entry: Entry) -> None:
         """Apply a verdict, a meeting or a read mark."""
@@ -190,6 +193,8 @@ class Applier:
 
     def pieces(self, *, is_local: bool = False) -> Iterator[bytes]:
         """The state at the applied index: the cluster's records, then the state machine's pieces."""
+        if is_local and self._machine_level != self.agreements.feature_level:
+            self._pass_level()  # it selects the form of the checkpoint
         outcomes = [self.check.hash.value] if self.agreements.feature_level >= OUTCOME_HASHES else []
         head = msgpack.packb([self.duplicates.to_wire(), self.agreements.to_wire(), self.applied_term, *outcomes])
         return chain([head], self._machine.local_snapshot() if is_local else self._machine.snapshot())

@@ -13,6 +13,8 @@ from typing import Protocol
 
 from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved, SnapshotData
+from exdbsql.cluster.core.spool import Spool
+from exdbsql.cluster.replica.long_log import CommandSpooler
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
@@ -63,18 +65,19 @@ class LogDisk(Protocol):
         ...
 
 
-def replay(state: SnapshotData | None, saves: Iterable[Save]) -> Saved | None:
+def replay(state: SnapshotData | None, saves: Iterable[Save], new_spool: Callable[[], Spool] = list) -> Saved | None:
     """Rebuild the saved state from a disk's records, for `LogDisk.read`.
 
     Args:
         state: of the last checkpoint that is whole, or None.
         saves: that of this checkpoint, and all that came after it was begun, in order.
+        new_spool: returns a place for the commands that do not fit in memory.
 
     Raises:
         OperationalError: something is missing between them.
     """
     base, entries, last = 0 if state is None else state.log_index, list[Entry](), None
-    outcomes = None
+    outcomes, spooler = None, CommandSpooler(new_spool)
     for last in saves:
         outcomes = last.outcomes or outcomes
         if last.snapshot is not None and last.snapshot.log_index > base:
@@ -91,9 +94,10 @@ def replay(state: SnapshotData | None, saves: Iterable[Save]) -> Saved | None:
                 "the other nodes.",
             )
         entries[place:] = last.entries[known:]
+        spooler.make_room(last.entries[known:], entries, base, last.committed)
     if last is None:
         return None
-    return Saved(*last[:3], state, tuple(entries), last.committed, last.cluster, outcomes)
+    return Saved(*last[:3], state, tuple(entries), last.committed, last.cluster, outcomes, spooler.spool or ())
 
 
 class DiskWriter:

@@ -37,6 +37,7 @@ from exdbsql.cluster.replica.agreements import (
 from exdbsql.cluster.replica.applier import Applier
 from exdbsql.cluster.replica.fencing import OwnIncarnation
 from exdbsql.cluster.replica.lock_epochs import EPOCH, NO_EPOCH, Epoch
+from exdbsql.cluster.replica.long_log import replay_spooled
 from exdbsql.cluster.replica.outbox import Outbox, batches
 from exdbsql.cluster.replica.status import QuorumCount, ReplicaStatus, count_of, status_of
 from exdbsql.cluster.state_machine import Origin, StateMachine
@@ -64,12 +65,15 @@ class Replica:
         self._own = OwnIncarnation(self.core)
         if config.saved is not None:
             self.config = self.core.config = replace(config, saved=None)  # it may be large
-            if (mark := config.saved.outcomes) is not None:
-                self._replay_to(mark[0])
-                self.applier.check.check_replay(self.core, mark)
-            self._replay_to(config.saved.committed)
+            self._unchecked_mark = mark = config.saved.outcomes
+            replay_spooled(self.core, config.saved.spooled, self._replay_to)
+            self._replay_to(max(config.saved.committed, 0 if mark is None else mark[0]))
 
     def _replay_to(self, index: int) -> None:
+        if (mark := self._unchecked_mark) is not None and mark[0] <= index:
+            self._unchecked_mark = None
+            self._replay_to(mark[0])
+            self.applier.check.check_replay(self.core, mark)
         self.core.commit_to(min(index, self.core.log.last_index))
         self._apply_committed()
 

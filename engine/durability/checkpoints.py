@@ -1,19 +1,27 @@
 """Writes checkpoints incrementally while commits continue.
 
-A checkpoint reads a snapshot and blocks no transaction. There is no background thread: each committing thread writes a
+A checkpoint reads a snapshot and blocks no transaction. Each committing thread writes a
 part, in proportion to the log's growth. Log size and recovery time thus stay proportional to the database size.
 Schema changes count by the time that their replay would take (:mod:`exdbsql.engine.durability.replay_cost`).
+
+With tables on disk, a checkpoint can become due without a commit (:mod:`exdbsql.engine.durability.disk_schedule`). A
+thread therefore also writes checkpoints while the disk is open.
 """
 
 import logging
 from collections.abc import Callable, Generator
+from contextlib import suppress
 from threading import get_ident
 from typing import Final
 
+from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.disk.ticker import Ticker
+from exdbsql.engine.durability.disk_schedule import DiskSchedule
 from exdbsql.engine.durability.replay_cost import ReplayCost
 from exdbsql.engine.log.wal import CheckpointFile, WriteAheadLog
 from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import Error
 
@@ -45,55 +53,108 @@ Content = tuple[CheckpointFile, bytes, Generator[bytes, None, None]]
 class Checkpoints:
     """The checkpoint writer of one log. Thread-safe.
 
+    Args:
+        log, database: what the checkpoints are of.
+        content: returns the `make` of a checkpoint that may begin at any time, or None if only the caller begins them.
+        saves_disk: whether a checkpoint may refer to the tables on disk.
+
     Attributes:
         is_under_way: whether a checkpoint is in progress.
     """
 
-    def __init__(self, log: WriteAheadLog) -> None:
+    def __init__(
+        self,
+        log: WriteAheadLog,
+        database: EngineState,
+        content: Callable[[], Callable[[], Content] | None],
+        saves_disk: Callable[[], bool] = lambda: True,
+    ) -> None:
         self.is_under_way = False
-        self._log = log
+        self._log, self._database, self._content, self._saves_disk = log, database, content, saves_disk
         self._rest: tuple[CheckpointFile, Generator[bytes, None, None]] | None = None
         self._writing = new_lock()
         self._written_for = self._quiet_calls = 0
         self._put_off = 0
-        self._cost: ReplayCost | None = None
+        self._cost = ReplayCost(database, saves_disk)
         self._cost_s = self._paid_s = 0.0
         self._due_at_s = self._next_due_at_s = SHORT_REPLAY_S
         self._ddl_thread = 0
+        self._schedule = DiskSchedule(database.disk, log, lambda: self._cost.load_s())
+        self._ticker = Ticker("exdbsql-checkpoints", self._tick)
 
-    def follow(self, database: EngineState) -> None:
-        """Count the schema changes of a database from now on. Its state is that of the newest checkpoint."""
-        cost = self._cost = ReplayCost(database)
+    def follow(self) -> None:
+        """Count the schema changes of the database from now on. Its state is that of the newest checkpoint."""
+        cost = self._cost = ReplayCost(self._database, self._saves_disk)
 
         def count(before: Definitions) -> None:
             cost.add(before)
             self._cost_s, self._ddl_thread = cost.total_s, get_ident()
 
-        database.after_schema_change = count
+        self._database.after_schema_change = count
         self._cost_s = self._paid_s = 0.0
         self._due_at_s = self._limit_s()
 
     def _limit_s(self) -> float:
         """The cost at which a checkpoint of the current state needs a successor."""
-        return self._cost_s + max(SHORT_REPLAY_S, 0.0 if self._cost is None else self._cost.load_s())
+        return self._cost_s + max(SHORT_REPLAY_S, self._cost.load_s())
 
     @property
     def is_due(self) -> bool:
         """Whether the log has outgrown the last checkpoint in size or in time, and none is in progress."""
         grown = self._log.size - self._put_off
         is_large = grown > SMALL_LOG and grown > self._log.checkpoint_size
-        return (is_large or self._cost_s > self._due_at_s) and not self.is_under_way
+        is_slow = self._cost_s > self._due_at_s or (self._schedule.is_due() and self._saves_disk())
+        return (is_large or is_slow) and not self.is_under_way
 
-    def begin(self, make: Callable[[], Content]) -> None:
-        """Start a checkpoint, discarding any unfinished one.
+    def start_thread(self) -> None:
+        """Write checkpoints in the background whenever the disk is open. Recovery must have ended."""
+        self._database.disk.add_ticker(self._ticker)
+
+    @in_own_context
+    def _tick(self) -> bool:
+        if self._database.disk.failure is not None:
+            return False
+        with self._writing, suppress(DiskError):  # the disk may have just been closed
+            if not self.is_under_way:
+                self._schedule.tick()
+        if (make := self._content()) is None:
+            return False
+        self.begin(make, if_due=True)
+        self.advance(is_brief=True)
+        return self.is_under_way
+
+    def is_due_at_close(self) -> bool:
+        """Whether the next start would repeat much work on disk."""
+        disk = self._database.disk
+        if not disk.is_open or disk.failure is not None or not self._saves_disk():
+            return False
+        self._schedule.review(is_idle=True)
+        return self._schedule.is_due()
+
+    def close(self) -> None:
+        """End the thread. Write a last checkpoint if it is due, and otherwise discard an unfinished one."""
+        self._ticker.stop()
+        try:
+            if (make := self._content()) is not None and self.is_due_at_close():
+                self.write_whole(make)
+        except Error as error:
+            log.warning("cannot write a checkpoint at shutdown; the next start replays the log: %s", error)
+        self.abandon()
+
+    def begin(self, make: Callable[[], Content], *, if_due: bool = False) -> None:
+        """Start a checkpoint, discarding any unfinished one. With `if_due`, only one of several threads does.
 
         `make` starts a segment and takes the snapshot. Its failure does not affect the commit, which is already in the
         log.
         """
         with self._writing:
+            if if_due and not self.is_due:
+                return
             self._abandon()
             try:
                 self._start(make)
+                if self._schedule.is_due():  # with few tables in memory, it is valid before the commit returns
+                    self._write(BRIEF)
             except Error as error:
                 self._give_up(error)
             except BaseException:  # an interrupt: perhaps it lacks its head
@@ -149,6 +210,8 @@ class Checkpoints:
             self._abandon()
 
     def _start(self, make: Callable[[], Content]) -> None:
+        self._schedule.begin()
+        self._database.disk.flush()  # outside the commit lock, under which `make` flushes the rest
         file, head, records = make()
         self._rest, self.is_under_way = (file, records), True
         # What has made it due is nothing that the next commit alone has to answer for.
@@ -169,10 +232,12 @@ class Checkpoints:
         file.finish()
         self._rest, self.is_under_way, self._put_off = None, False, 0
         self._due_at_s = self._next_due_at_s
+        self._schedule.finish()
 
     def _give_up(self, error: Error) -> None:
         self._abandon()
         self._put_off, self._due_at_s = self._log.size, self._limit_s()
+        self._schedule.give_up()
         log.warning("no checkpoint could be written, so the log keeps growing: %s", error)
 
     def _abandon(self) -> None:

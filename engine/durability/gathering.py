@@ -1,18 +1,26 @@
 """Gathers the row changes of a recovery, and publishes them together.
 
-Each index then sorts its new entries once, and a row that was changed many times is stored once.
+Each index then sorts its new entries once, and a row that was changed many times is stored once. Where tables
+can move to disk, the changes are also published whenever they exceed the size of a buffer.
 """
 
-from collections.abc import Collection, Iterable
-from typing import Any
+from collections.abc import Callable, Collection, Iterable
+from itertools import islice
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.gc_tuning import untrack_rows
+from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, rows_size_function
 from exdbsql.engine.mvcc.sharing import BATCH_ROWS
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.write_set import rows_by_key
 from exdbsql.schema.types.column_batches import BY_COLUMN
+from exdbsql.schema.types.value_size import room_behind
+
+_SAMPLED_ROWS: Final = 16
+_DISK_BYTES: Final = 4 << 20
+"""A table on disk gains little from larger commits."""
 
 
 class Gathering:
@@ -22,6 +30,8 @@ class Gathering:
         self._database = database
         self._writes: dict[TableStore, dict[Key, Row | None]] = {}
         self._batches: dict[TableStore, tuple[list[Key], list[Row | None]]] = {}
+        self._size = 0
+        self._sizers: dict[TableStore, Callable[[Iterable[Row]], int]] = {}
 
     def add(self, store: TableStore, keys: Any, rows: Collection[Any]) -> int:
         """Add decoded keys and the row of each or None, or `BY_COLUMN` and batches. Return the number of rows."""
@@ -36,17 +46,18 @@ class Gathering:
         batch = self._batches.get(store) or self._batches.setdefault(store, ([], []))
         batch[0].extend(keys)
         batch[1].extend(rows)
-        if len(batch[0]) >= BATCH_ROWS:
+        if len(batch[0]) >= BATCH_ROWS or (len(batch[0]) == len(rows) and _is_wide(rows)):
             self._end_batch(store)
         return len(rows)
 
     def _add_columns(self, store: TableStore, batches: Iterable[bytes]) -> int:
         self._end_batch(store)
-        writes, count = self._writes.setdefault(store, {}), 0
+        count = 0
         for batch in batches:
             keys, rows = store.unpack(batch)
             untrack_rows(rows)
-            writes.update(zip(keys, rows, strict=True))
+            self._writes.setdefault(store, {}).update(zip(keys, rows, strict=True))
+            self._make_room(store, rows)
             count += len(rows)
         return count
 
@@ -58,13 +69,33 @@ class Gathering:
         writes = rows_by_key(keys, rows, store)
         if self._writes.setdefault(store, writes) is not writes:
             self._writes[store].update(writes)
+        self._make_room(store, rows)
+
+    def _make_room(self, store: TableStore, added: Collection[Row | None]) -> None:
+        placement = self._database.placement
+        if not placement.allows_disk(store.definition):
+            return
+        size_of = self._sizers.get(store) or self._sizers.setdefault(store, rows_size_function(store.definition))
+        step = 1 + len(added) // _SAMPLED_ROWS
+        self._size += max(size_of(filter(None, islice(added, 0, None, step))) * step, len(added) * KEY_ENTRY_BYTES)
+        if self._size > placement.spill_bytes or (store.is_on_disk and self._size > _DISK_BYTES):
+            self._publish_merged()
 
     def publish(self) -> None:
         """Publish what has been added."""
         for store in list(self._batches):
             self._end_batch(store)
-        database = self._database
+        self._publish_merged()
+        self._sizers.clear()
+
+    def _publish_merged(self) -> None:
+        database, self._size = self._database, 0
         while self._writes:
             with database.commit_lock:
                 database.publish([self._writes.popitem()], database.head[1], ())
                 database.prune_locked()
+
+
+def _is_wide(rows: Iterable[Row | None]) -> bool:
+    """Whether a whole batch of rows like the first would be too large."""
+    return room_behind(next(iter(rows), None) or (), _DISK_BYTES // BATCH_ROWS) < 0

@@ -5,13 +5,15 @@
     ["head", format, position, dictionary]                           the dictionary only where the image is of all tables
     ["rows", table id, keys or None if rows tell them, rows]      any number
     ["rows", table id, BY_COLUMN, batches]                           the same, by column
+    ["saved", table id, state]                                       a table on disk, in place of its rows
     ["dots", table id, [[key, origin, counter], ...]]                of DISTRIBUTED tables, any number
     ["vector", table id, vector, floor]                              of DISTRIBUTED tables
     ["sequences", [[id, next value], ...]]
     ["end", number of rows]
 
 On a cluster node, the image contains only LOCAL and DISTRIBUTED rows.
-:mod:`exdbsql.engine.replication.replicated_state` stores the replicated tables, definitions and sequences.
+:mod:`exdbsql.engine.replication.replicated_state` stores the replicated tables, definitions and sequences. Only the
+"saved" chunks of replicated tables are here too. They refer to local files, so no backup or snapshot has them.
 """
 
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping
@@ -21,6 +23,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.table_reader import row_chunks, rows_per_chunk
+from exdbsql.engine.mvcc.disk.store import DiskStore, open_saved
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Block
 from exdbsql.engine.txn.transaction import Transaction
@@ -47,11 +50,16 @@ _Numbered = tuple[TableStore, list[tuple[int, Block]], dict[int, int], dict[int,
 
 
 def image(
-    database: "Database", kinds: Collection[TableKind] = ALL, *, by_column: bool = False
+    database: "Database",
+    kinds: Collection[TableKind] = ALL,
+    *,
+    by_column: bool = False,
+    saved: Collection[int] | None = None,
 ) -> Generator[bytes, None, None]:
     """Capture the tables of these kinds under the commit lock. The chunks may be consumed later.
 
     With `by_column`, large tables are stored as :mod:`exdbsql.schema.types.column_batches` describes.
+    Unless `saved` is None, the image refers to its tables on disk, and also to the tables with these ids.
     """
     database.exchange.complete_installation()
     transaction = database.begin(read_only=True)
@@ -64,14 +72,21 @@ def image(
     definitions = dictionary_to_wire(database.dictionary) if kinds == ALL else None
     head = pack(["head", FORMAT, transaction.position, definitions])
     sequences = database.sequences.as_kept() if kinds == ALL else []
-    chunks = _chunks(transaction, head, stores, numbered, sequences, by_column)
+    references = []
+    if saved is not None:
+        stores += [database.tables_by_id[table_id] for table_id in saved]
+        references = [
+            pack(["saved", one.definition.id, one.saved_state()]) for one in stores if isinstance(one, DiskStore)
+        ]
+        stores = [store for store in stores if not store.is_on_disk]
+    chunks = _chunks(transaction, [head, *references], stores, numbered, sequences, by_column)
     next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
     return chunks
 
 
 def _chunks(
     transaction: Transaction,
-    head: bytes,
+    heads: Iterable[bytes],
     stores: Iterable[TableStore],
     numbered: Iterable[_Numbered],
     sequences: list[tuple[int, int]],
@@ -79,7 +94,7 @@ def _chunks(
 ) -> Generator[bytes, None, None]:
     try:
         yield b""
-        yield head
+        yield from heads
         sent = 0
         for store in stores:
             has_columns = by_column and suits_columns(store.count(), len(store.definition.columns))
@@ -146,6 +161,13 @@ def _load_rows(database: "Database", gathering: Gathering, table_id: int, keys: 
     return gathering.add(store, keys, rows)
 
 
+def _load_saved(database: "Database", table_id: int, state: Any) -> None:
+    store = database.tables_by_id[table_id]
+    with database.commit_lock:
+        open_saved(store, database.disk, state)
+        database.placement.place([store])
+
+
 def _load_dots(database: "Database", table_id: int, keyed: Any) -> None:
     dots = database.tables_by_id[table_id].distributed
     assert dots is not None
@@ -164,6 +186,7 @@ def _load_sequences(database: "Database", upcoming: Any) -> None:
 
 _LOADERS: Final[Mapping[str, Callable[..., None]]] = {
     "head": _load_head,
+    "saved": _load_saved,
     "dots": _load_dots,
     "vector": _load_vector,
     "sequences": _load_sequences,

@@ -12,6 +12,7 @@ log = logging.getLogger("exdbsql.recovery")
 INTERVAL_S: Final = 2.0
 LARGE_BYTES: Final = 1 << 20
 
+CHECKING: Final = "checking the checkpoint"
 LOADING: Final = "loading the checkpoint"
 READING: Final = "reading the log"
 REPLAYING: Final = "replaying the log"

@@ -4,6 +4,7 @@ The estimate follows from what a change has built. It depends neither on the for
 work was done ahead of the commit.
 """
 
+from collections.abc import Callable
 from time import thread_time
 from typing import Final
 from weakref import WeakKeyDictionary
@@ -30,9 +31,9 @@ class ReplayCost:
         total_s: the estimate for all changes so far.
     """
 
-    def __init__(self, database: EngineState) -> None:
+    def __init__(self, database: EngineState, saves_disk: Callable[[], bool] = lambda: True) -> None:
         self.total_s = 0.0
-        self._database = database
+        self._database, self._saves_disk = database, saves_disk
         # A disposal identifies the entries of an index, which another definition may inherit.
         self._row_s = WeakKeyDictionary(
             {index.disposal: ROW_S for store in database.tables.values() for index in store.indexes.values()}
@@ -46,6 +47,9 @@ class ReplayCost:
             if new is None:
                 continue
             store = database.tables[new.name]
+            if store.is_on_disk:  # the change may have read all rows; the disk counts what it has written
+                cost_s += store.count() * ROW_S
+                continue
             is_kept = old is not None and before.tables[old.name] is store
             if not (is_kept or store.is_converting):
                 cost_s += store.count() * ROW_S
@@ -62,6 +66,8 @@ class ReplayCost:
         return sum(map(self._table_load_s, self._database.tables.values()))
 
     def _table_load_s(self, store: TableStore) -> float:
+        if store.is_on_disk and self._saves_disk():
+            return CHANGE_S
         indexes_s = sum(self._row_s.get(index.disposal, ROW_S) for index in list(store.indexes.values()))
         return CHANGE_S + store.count() * (ROW_S + indexes_s)
 

@@ -12,11 +12,12 @@ from typing import Self
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
-from exdbsql.engine.durability.image import image, load
+from exdbsql.engine.durability.image import ALL, load
 from exdbsql.engine.durability.progress import LOADING, REPLAYING, RecoveryProgress
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.durability.schema_check import schema_mismatch
 from exdbsql.engine.durability.seed import Seed
+from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.redo import Redo, read
 from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.schema.errors import Error
@@ -30,9 +31,11 @@ def recover(engine: Database, log: WriteAheadLog, checkpoints: Checkpoints | Non
     progress = RecoveryProgress(log.folder, checkpoint_bytes, log_bytes)
     chunks = progress.follow(LOADING, log.checkpoint(), checkpoint_bytes)
     (schema,) = unpack(next(chunks, b"\x91\xa0"))
+    open_disk(engine, log)
     load(engine, chunks)
+    engine.disk.drop_unclaimed()
     if checkpoints is not None:
-        checkpoints.follow(engine)
+        checkpoints.follow()
     Replay(engine).play_all(map(read, progress.follow(REPLAYING, log.records(), log_bytes)))
     engine.row_ids.follow(engine.tables.values())
     with engine.commit_lock:
@@ -53,7 +56,7 @@ class Storage:
         """Take possession of the folder. Errors are those of :class:`~exdbsql.engine.log.wal.WriteAheadLog`."""
         self.engine = Database(Dictionary(), memory_limit=memory_limit, debug=debug)
         self._log = WriteAheadLog(folder)
-        self._checkpoints = Checkpoints(self._log)
+        self._checkpoints = Checkpoints(self._log, self.engine, lambda: self._content)
         self.schema = ""
 
     @classmethod
@@ -84,18 +87,20 @@ class Storage:
             else:
                 storage._restore(schema)
         except BaseException:
+            close_disk(storage.engine)
             storage._log.close_files()
             raise
+        storage._checkpoints.start_thread()
         return storage
 
     # ---- starting ----
 
     def _found(self, schema: Dictionary, seed: Seed | None) -> None:
         self.schema = schema.to_sql()
-        self.engine = Database(schema, memory_limit=self.engine.memory_limit, debug=self.engine.is_debug)
+        open_disk(self.engine, self._log, schema)
         if seed is not None:
             seed.load(self.engine)
-        self._checkpoints.follow(self.engine)
+        self._checkpoints.follow()
         self._log.begin_first_segment()
         self._attach()
         self.write_checkpoint()
@@ -154,7 +159,7 @@ class Storage:
         if wait:
             self.flush()
         if self._checkpoints.is_due:
-            self._checkpoints.begin(self._content)
+            self._checkpoints.begin(self._content, if_due=True)
         if self._checkpoints.is_under_way:
             self._checkpoints.advance()
 
@@ -168,18 +173,18 @@ class Storage:
 
     def _content(self) -> Content:
         with self.engine.commit_lock:
-            file = self._log.begin_segment()
-            records = image(self.engine, by_column=True)
+            file, records = capture(self.engine, self._log, ALL, (), by_column=True)
         return file, pack([self.schema]), records
 
     # ---- the end ----
 
     def close(self) -> None:
         """Flush pending data and unlock the directory. Closing twice is allowed."""
-        self._checkpoints.abandon()
+        self._checkpoints.close()
         with contextlib.suppress(Error):  # a log that takes no more
             self.engine.sequences.keep_exactly()
         with self.engine.commit_lock:
+            close_disk(self.engine)
             # `redo` stays: a commit that comes too late is refused, and not told that it is on the disk.
             self._log.close()
 

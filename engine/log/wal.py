@@ -182,7 +182,7 @@ class WriteAheadLog:
             return 0, 0
 
     def checkpoint(self) -> Iterator[bytes]:
-        """The records of the newest checkpoint.
+        """The records of the newest checkpoint. A second pass reads the same one, and must begin before `records`.
 
         Raises:
             OperationalError: XX001, there is none, or it is damaged; 58030.
@@ -190,7 +190,7 @@ class WriteAheadLog:
         numbers = self._numbers(_CHECKPOINT)
         if not numbers:
             raise self._damaged(self.folder, "log segments exist, but there is no checkpoint")
-        self._number = self._number_read = numbers[-1]
+        self._number = self._number_read = self._number_read or numbers[-1]
         path = self._path(self._number, _CHECKPOINT)
         self.checkpoint_size = path.stat().st_size
         found = _format_of(path)

@@ -119,8 +119,9 @@ class EngineState:
         self.memory_limit = memory_limit
         self.memory_used = self.memory_ceiling = 0
         self.allowed_growth: int | None = None
-        self.disk = Disk()
         self.placement = Placement(self)
+        self.disk = Disk(memory_bytes=self.placement.settings.cache_bytes(memory_limit))
+        self.disk.is_committing = self.commit_lock.locked
         self.row_ids = RowIds()
         self.certification = CertificationHistory()
         self.in_cluster = self.sends_keys = False

@@ -29,12 +29,12 @@ In three cases the replicated log does not describe the engine's contents:
 """
 
 import logging
-from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import ExitStack, suppress
 from functools import partial
-from itertools import chain
+from itertools import chain, islice, takewhile
 from pathlib import Path
+from tempfile import gettempdir
 from time import monotonic, sleep
 from typing import Any, Final, Protocol
 
@@ -42,20 +42,23 @@ from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.message_codec import configuration_from_wire, configuration_to_wire, entries_to_wire
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved, SnapshotData
 from exdbsql.cluster.replica.disk import replay
+from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.cluster.threads.fibers import offload
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
-from exdbsql.engine.durability.image import ALL, OWN, image, load
-from exdbsql.engine.durability.progress import LOADING, READING, REPLAYING, RecoveryProgress
+from exdbsql.engine.durability.image import ALL, OWN, load
+from exdbsql.engine.durability.progress import CHECKING, LOADING, READING, REPLAYING, RecoveryProgress
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.durability.schema_check import schema_mismatch
 from exdbsql.engine.durability.seed import Seed
+from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.redo import Redo, changes_to_wire, read
-from exdbsql.engine.log.wal import NODE_FORMAT, LogReader, WriteAheadLog, is_left
+from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog, is_left
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.replication.discarded_rows import save_replicated, write_script
 from exdbsql.replication.local_changes import LocalChange, script_of
+from exdbsql.replication.record_queue import RecordQueue
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
@@ -136,7 +139,10 @@ class NodeStorage:
         self.is_starting = True
         self._node_id = node_id
         self._log = reader or WriteAheadLog(folder, NODE_FORMAT)
-        self._checkpoints = Checkpoints(self._log)
+        self.engine = Engine(Dictionary(), memory_limit=memory_limit, debug=debug)
+        self._checkpoints = Checkpoints(self._log, self.engine, self._content_if_alone, self._saves_disk)
+        self._saved_tables: frozenset[int] | None = None
+        self._temporary_folder = folder if reader is None else Path(gettempdir())
         checkpoint_bytes, self._log_bytes = self._log.recovery_bytes()
         self._progress = RecoveryProgress(folder, checkpoint_bytes, self._log_bytes)
         self._given_schema = schema
@@ -146,7 +152,7 @@ class NodeStorage:
         self._hard = (0, -1, 0)
         self._next_index = 1
         self._image: Iterator[bytes] | None = None
-        self._own: deque[Sequence[Any]] = deque()
+        self._own = RecordQueue(self._temporary_folder)
         self._former_changes: dict[tuple[int, Key], Row | None] = {}
         self._keeps_log = self._is_over = False
         self._replication: Joined
@@ -157,21 +163,22 @@ class NodeStorage:
                 _tell_of_others(folder)
             else:
                 self._read_files()
-            self._own_count = len(self._own)
             begins = is_new or (reader is None and self._is_blank())
             if begins:
                 self._schema, self._base, self._image = schema.to_sql(), schema, None
-            self.engine = Engine(self._base, memory_limit=memory_limit, debug=debug)
+            open_disk(self.engine, self._log, self._base)
             if begins and seed is not None:
                 seed.load_rows(self.engine, OWN)
-            self._checkpoints.follow(self.engine)
+            self._checkpoints.follow()
             self._redo = Redo(self.engine, self._log)
             self._redo_synced = 0
             if is_new:
                 self._log.begin_first_segment()
             if begins:
+                self.engine.disk.drop_unclaimed()
                 self._checkpoints.write_whole(self._without_log)
         except BaseException:
+            close_disk(self.engine)
             self._log.close_files()
             raise
 
@@ -197,23 +204,23 @@ class NodeStorage:
         snapshot, save = self._read_state(records)
         if self._image is None:
             raise self._log.incomplete_checkpoint()
-        saved = replay(snapshot, chain(save, self._saves()))
+        saved = replay(snapshot, chain(save, self._saves()), partial(FileSpool, self._temporary_folder))
         if saved is None or self.is_alone or not saved.cluster:
             return
-        committed = max([saved.committed, *(record[1] for record in self._own)])  # who has applied an entry knew that
+        committed = max(saved.committed, self._own.position)  # who has applied an entry knew that
         self._saved, self._keeps_log = saved._replace(committed=committed), True
         self._hard = (saved.term, saved.voted_for, saved.voted_incarnation)
         self._next_index = (0 if saved.snapshot is None else saved.snapshot.log_index) + len(saved.entries) + 1
 
     def _is_blank(self) -> bool:
         """Whether the node was in no cluster yet, and has no rows: then a schema file that was corrected since is as good as the first one."""
-        if self.has_log or self.is_alone or self._own or self._image is None:
+        if self.has_log or self.is_alone or self._own.total or self._image is None:
             return False
         looked_at = []
         for packed in self._image:
             looked_at.append(packed)
             kind = unpack(packed)[0]
-            if kind in ("rows", "end"):
+            if kind in ("rows", "saved", "end"):
                 self._image = chain(looked_at, self._image)
                 return bool(kind == "end")
         self._image = iter(looked_at)
@@ -228,25 +235,26 @@ class NodeStorage:
         )
 
     def _read_state(self, records: Iterator[bytes]) -> tuple[SnapshotData | None, list[Save]]:
-        """The replicated state of a checkpoint and the log behind it; its image is kept for later."""
+        """The replicated state of a checkpoint and the log behind it; its pieces and its image are read later."""
         index, term, configuration = 0, 0, None
-        pieces: list[bytes] = []
         save: list[Save] = []
-        for packed in records:
+        for packed in self._progress.follow(CHECKING, records, self._log.checkpoint_size):
             kind, *parts = unpack(packed)
             if kind == "state":
                 index, term, configuration = parts[0], parts[1], configuration_from_wire(parts[2])
-            elif kind == "piece":
-                pieces.append(parts[0])
             elif kind == "save":
                 save.append(_read_save(read(packed)))
             elif kind in ("prepared", "shipped"):
-                self._own.append(read(packed))
-            else:
-                self._image = iter([packed, *records])
+                self._own.append(parts[0], packed)
+            elif kind != "piece":
+                self._image = chain([packed], records)
+                break
         if configuration is None:
             return None, save
-        return SnapshotData(index, term, configuration, tuple(pieces)), save
+        again = map(unpack, self._log.checkpoint())
+        next(again)  # opens the file now, because a running node may delete it under a reader
+        pieces = (piece for _, piece in takewhile(lambda record: record[0] == "piece", islice(again, 1, None)))
+        return SnapshotData(index, term, configuration, pieces), save
 
     def _saves(self) -> Iterator[Save]:
         """What was saved since; everything else goes to `_own`."""
@@ -255,7 +263,7 @@ class NodeStorage:
             if record[0] == "save":
                 yield _read_save(record)
             else:
-                self._own.append(record)
+                self._own.append(record[1], packed)
 
     # ---- a start: what the disk holds is done again ----
 
@@ -273,19 +281,20 @@ class NodeStorage:
         chunks, self._image = self._image, None
         if chunks is not None:
             load(self.engine, self._progress.follow(LOADING, chunks, self._log.checkpoint_size))
-            self._checkpoints.follow(self.engine)
+            self.engine.disk.drop_unclaimed()
+            self._checkpoints.follow()
 
     def play_before(self, index: int) -> None:
         """Replay the local records that precede the entry at `index`."""
         self.restored()
         own, saved = self._own, self._saved
         first, last = (0, 0) if saved is None else (self._next_index - len(saved.entries), saved.committed + 1)
-        entries_done, total = min(index, last) - first, last - first + self._own_count
+        entries_done, total = min(index, last) - first, last - first + own.total
         while True:
-            self._progress.note(REPLAYING, entries_done + self._own_count - len(own), total)
-            if not own or own[0][1] >= index:
+            self._progress.note(REPLAYING, entries_done + own.taken, total)
+            if (record := own.take_before(index)) is None:
                 return
-            self._play(own.popleft())
+            self._play(record)
 
     def _play(self, record: Sequence[Any]) -> None:
         kind, _, *parts = record
@@ -356,6 +365,7 @@ class NodeStorage:
         else:
             self._write_new_dots()
             self._save_former_changes()
+        self._checkpoints.start_thread()
 
     def check_schema(self) -> None:
         """Once the node has caught up, check a start-up schema that did not match its disk.
@@ -435,7 +445,7 @@ class NodeStorage:
         if wait:
             self.sync()
         if self.is_alone and self._checkpoints.is_due:
-            self._checkpoints.begin(self._without_log)
+            self._checkpoints.begin(self._while_alone, if_due=True)
         if self._checkpoints.is_under_way:
             self._checkpoints.advance(is_brief=not self.is_alone)
 
@@ -467,11 +477,8 @@ class NodeStorage:
                 held.enter_context(self.engine.commit_lock)
                 if self._keeps_log or self._replication.keeps_rows or self.engine.redo is not None:
                     raise _Superseded  # by the checkpoint that this was to wait for
-                return (
-                    self._log.begin_segment(),
-                    self._head(is_alone=True),
-                    _alone(self._prepared(), image(self.engine, ALL)),
-                )
+                file, records = self._capture_all()
+                return file, self._head(is_alone=True), records
 
             self._checkpoints.write_whole(make)
             self.engine.redo = self._redo
@@ -538,8 +545,9 @@ class NodeStorage:
         return self._checkpoints.is_under_way
 
     def end(self, checkpoint: Callable[[], Checkpoint | None]) -> None:
-        """Replace the records of large exchanges by a checkpoint, so that the next start need not replay them."""
-        if self.engine.exchange.has_logged_pieces and not (self.is_alone or self._is_replaced):
+        """Write a checkpoint, if the next start would repeat a large exchange or much work on disk."""
+        is_due = self.engine.exchange.has_logged_pieces or self._checkpoints.is_due_at_close()
+        if is_due and not (self.is_alone or self._is_replaced):
             made = checkpoint()
             try:
                 if made is not None:
@@ -553,6 +561,7 @@ class NodeStorage:
             self._write_whole(checkpoint)
         else:
             self._checkpoints.begin(partial(self._beside_commits, checkpoint))
+        self._saved_tables = None  # also if it has failed
 
     def work(self) -> None:
         """Write some of a checkpoint that is under way."""
@@ -577,7 +586,30 @@ class NodeStorage:
 
     def choose_saved_tables(self) -> frozenset[int] | None:
         """Return the ids of the replicated tables that the next checkpoint refers to, or None if it has no references."""
-        return None
+        stores = [store for store in self.engine.tables.values() if store.is_on_disk and store.kind not in OWN]
+        self._saved_tables = frozenset(store.definition.id for store in stores) if self._saves_disk() else None
+        return self._saved_tables
+
+    def _saves_disk(self) -> bool:
+        """References need feature level 3. A node that has started outside its cluster keeps the form that it found."""
+        return (self.engine.records_layouts and not self.is_starting) or self._log.table_files is not None
+
+    def _content_if_alone(self) -> Callable[[], Content] | None:
+        """The checkpoint of a member begins between two entries, so only the replica can begin it."""
+        return self._while_alone if self.is_alone and not self.is_starting else None
+
+    def _while_alone(self) -> Content:
+        with self.engine.commit_lock:
+            if not self.is_alone:
+                raise OperationalError("the node is joining a cluster", sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE)
+            file, records = self._capture_all()
+            return file, self._head(), records
+
+    def _capture_all(self) -> tuple[CheckpointFile, Generator[bytes, None, None]]:
+        """The caller has the commit lock."""
+        prepared = self._prepared()
+        file, rows = capture(self.engine, self._log, ALL, () if self._saves_disk() else None)
+        return file, _alone(prepared, rows)
 
     def _write_whole(self, checkpoint: Checkpoint) -> None:
         """Nobody commits meanwhile: if the node dies before it is whole, the disk has the state before, and no change of now fits that."""
@@ -603,8 +635,8 @@ class NodeStorage:
     def _with_log(self, checkpoint: Checkpoint) -> Content:
         """The caller has the commit lock."""
         engine, save = self.engine, checkpoint.save
-        file = self._log.begin_segment()
-        own = image(engine, OWN)
+        saved, self._saved_tables = self._saved_tables, None
+        file, own = capture(engine, self._log, OWN, saved)
         prepared = self._prepared()
         self._hard = (save.term, save.voted_for, save.voted_incarnation)
         self._next_index = save.first_index + len(save.entries)
@@ -613,8 +645,7 @@ class NodeStorage:
     def _without_log(self) -> Content:
         engine = self.engine
         with engine.commit_lock:
-            file = self._log.begin_segment()
-            own = _alone(self._prepared(), image(engine, ALL))
+            file, own = self._capture_all()
             if not self.is_starting:
                 engine.redo = self._redo
         return file, self._head(), own
@@ -635,8 +666,9 @@ class NodeStorage:
     def close(self) -> None:
         """Flush and release the folder. Closing twice is allowed."""
         self._is_over = True
-        self._checkpoints.abandon()
+        self._checkpoints.close()
         with self.engine.commit_lock:
+            close_disk(self.engine)
             self.engine.redo = self._redo  # which refuses from now on: a commit that comes too late is on no disk
             self._log.close()
 

@@ -1,0 +1,64 @@
+"""Connects the files of tables on disk to checkpoints.
+
+A checkpoint has a copy of the disk from exactly its position, and its image refers to the key spaces in that copy.
+Recovery opens the copy and replays the log, so its time does not depend on the size of these tables.
+"""
+
+from collections.abc import Collection, Generator
+from contextlib import ExitStack
+from pathlib import Path
+from secrets import token_hex
+from tempfile import gettempdir
+
+from exdbsql.engine.database import Database
+from exdbsql.engine.ddl.definitions import adopt
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.saved_files import Inventory
+from exdbsql.engine.durability.image import image
+from exdbsql.engine.log.wal import WORKING_TABLES, CheckpointFile, LogReader, WriteAheadLog
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.types.codec import pack, unpack_tuples
+
+
+def open_disk(database: Database, log: WriteAheadLog, dictionary: Dictionary | None = None) -> None:
+    """Give an empty database the files of the checkpoint whose first record has been read, and then its definitions."""
+    disk, is_reader = database.disk, isinstance(log, LogReader)
+    disk.folder = Path(gettempdir(), f"exdbsql-{token_hex(8)}") if is_reader else log.folder / WORKING_TABLES
+    if log.table_files is not None:
+        folder, inventory = log.table_files
+        disk.restore(folder, Inventory(*unpack_tuples(inventory)), is_reader=is_reader)
+    if dictionary is not None:
+        adopt(database, dictionary)
+
+
+def close_disk(database: Database) -> None:
+    """End the moves of tables, and remove the working folder."""
+    database.placement.close()
+    database.disk.close()
+
+
+def obsolete_bytes(disk: Disk, log: WriteAheadLog) -> int:
+    """Return the size of the table files that the next checkpoint would free."""
+    files = log.table_files
+    return 0 if files is None else disk.obsolete_bytes(Inventory(*unpack_tuples(files[1])))
+
+
+def capture(
+    database: Database,
+    log: WriteAheadLog,
+    kinds: Collection[TableKind],
+    saved: Collection[int] | None,
+    *,
+    by_column: bool = False,
+) -> tuple[CheckpointFile, Generator[bytes, None, None]]:
+    """Begin a checkpoint under the commit lock. Return its file and its `image`, which explains the arguments."""
+    with ExitStack() as undo:
+        file = log.begin_segment()
+        undo.callback(file.abandon)
+        records = image(database, kinds, by_column=by_column, saved=saved)
+        undo.callback(records.close)
+        if saved is not None and database.disk.has_spaces:
+            file.add_table_files(lambda folder: pack(list(database.disk.save(folder))))
+        undo.pop_all()
+    return file, records
