@@ -104,7 +104,10 @@ class Checkpoints:
         grown = self._log.size - self._put_off
         is_large = grown > SMALL_LOG and grown > self._log.checkpoint_size
         is_slow = self._cost_s > self._due_at_s or (self._schedule.is_due() and self._saves_disk())
-        return (is_large or is_slow) and not self.is_under_way
+        return (is_large or is_slow) and not (self.is_under_way or self._is_logging_parts())
+
+    def _is_logging_parts(self) -> bool:
+        return (redo := self._database.redo) is not None and redo.is_logging_parts
 
     def start_thread(self) -> None:
         """Write checkpoints in the background whenever the disk is open. Recovery must have ended."""

@@ -37,8 +37,8 @@ def recover(engine: Database, log: WriteAheadLog, checkpoints: Checkpoints | Non
     if checkpoints is not None:
         checkpoints.follow()
     Replay(engine).play_all(map(read, progress.follow(REPLAYING, log.records(), log_bytes)))
-    engine.row_ids.follow(engine.tables.values())
     with engine.commit_lock:
+        engine.row_ids.follow(engine.tables.values())
         review_tables(engine)
     progress.finish()
     return str(schema)

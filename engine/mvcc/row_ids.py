@@ -11,6 +11,7 @@ from itertools import chain, count
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.disk.contents import Contents
     from exdbsql.engine.mvcc.table import TableStore
 
 _EPOCH_2025_MS: Final = 1_735_689_600_000
@@ -32,7 +33,10 @@ class RowIds:
     def follow(self, stores: "Iterable[TableStore]") -> None:
         """Continue after the highest id in these tables, following recovery of a standalone database."""
         keys = (
-            chain(store._rows, store.distributed._by_key if store.distributed else ())
+            chain(
+                _last_key(store._contents) if store.is_on_disk else store._rows,
+                store.distributed._by_key if store.distributed else (),
+            )
             for store in stores
             if store.key_of is None
         )
@@ -44,3 +48,8 @@ class RowIds:
         """Switch to ids that are unique across nodes and incarnations."""
         since = max(int(time.time() * 1000) - _EPOCH_2025_MS, 0)
         self._skip_to(((node_id + 1) << 52) + (since << 12))
+
+
+def _last_key(contents: "Contents") -> list[object]:
+    """Return the highest key of a table on disk, if it has one. Integers follow tuples there."""
+    return list(contents.layouts.decode_many(contents.rows.read(reverse=True, count=1)[1])[0])
