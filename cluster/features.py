@@ -36,6 +36,9 @@ LOCK_EPOCHS: Final = 3
 OUTCOME_HASHES: Final = 3
 """The hash of outcomes in messages, snapshots and the saved log."""
 
+STAGED_COMMITS: Final = 3
+"""Commits that travel in parts, and the summary of the certification history."""
+
 SUPPORTED_LEVEL: Final = 3
 """The highest level of this version. A level includes all lower ones."""
 

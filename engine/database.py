@@ -11,6 +11,7 @@ from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, note
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
+from exdbsql.engine.mvcc.gc_tuning import BULK
 from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.replication.snapshot_import import SnapshotImport
@@ -47,6 +48,8 @@ class Database(EngineState):
     ) -> None:
         super().__init__(dictionary, node_id, memory_limit, debug)
         self.exchange = Exchange(self)
+        self.expects_staged: Callable[[], bool] = bool
+        """Whether the log has parts of a staged commit (R17), which may precede a commit that is prepared now."""
         adopt(self, dictionary)
 
     # Cluster membership
@@ -195,6 +198,11 @@ class Database(EngineState):
         self.check_growth(changes, transaction.bytes_bound)
         if transaction.position < self.certification.summary.closed_at:  # R3: these checks are exact, a summary is not
             prepared.write_set.snapshot_position = self.head[1]
+        if self.expects_staged():
+            for table in prepared.write_set.tables:
+                if len(table.rows) < BULK:
+                    newest = self.tables_by_id[table.table_id].newest
+                    table.new_keys = [key for key in table.rows if newest(key) is None]
         if prepared.local_changes:
             prepared.reserved_in = commits.reserve(prepared.local_changes, prepared, self.links)
         if prepared.local_reads:

@@ -70,6 +70,15 @@ _RAISED: Final = (ClusterError, CommitOutcomeUnknownError)
 """Results that are errors of the cluster itself."""
 
 
+def too_large(size_bytes: int) -> OperationalError:
+    """The error for a commit that exceeds `COMMAND_LIMIT`."""
+    return OperationalError(
+        f"a transaction of {size_bytes} bytes is larger than the limit of {COMMAND_LIMIT}",
+        sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
+        hint="Commit in smaller parts.",
+    )
+
+
 class ClusterNode:
     """One node of a cluster.
 
@@ -251,11 +260,7 @@ class ClusterNode:
         """
         self._listener.refuse_in_callback("commit")
         if len(command) > COMMAND_LIMIT:
-            raise OperationalError(
-                f"a transaction of {len(command)} bytes is larger than the limit of {COMMAND_LIMIT}",
-                sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
-                hint="Commit in smaller parts.",
-            )
+            raise too_large(len(command))
         submission = Submission(command, self._listener.wakeups, locks)
         try:
             self._listener.put(submission)
@@ -293,7 +298,12 @@ class ClusterNode:
         """Put one command into the replicated log without waiting: the caller may wait for what this returns."""
         submission = Submission(command)
         if len(command) > COMMAND_LIMIT:
-            submission.settle(OperationalError(f"a part of {len(command)} bytes is larger than {COMMAND_LIMIT}"))
+            submission.settle(
+                OperationalError(
+                    f"a part of {len(command)} bytes is larger than {COMMAND_LIMIT}",
+                    sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
+                )
+            )
         else:
             self._listener.put(submission)
         return submission

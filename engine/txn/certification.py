@@ -159,11 +159,18 @@ class CertificationHistory:
             return [ALL_KEYS] if self.has_changed(table_id, position) else []
         return [keys for at, table, keys in self.summary.ranges if at > position and table == table_id]
 
-    def unlisted_conflict(self, store: TableStore, keys: Iterable[Key] | None, position: int) -> ConflictError | None:
-        """The conflict if one of `keys`, or for None any key, may have changed in `unlisted_since`."""
+    def unlisted_conflict(
+        self, store: TableStore, keys: Iterable[Key] | None, position: int, new_keys: Iterable[Key] | None = None
+    ) -> ConflictError | None:
+        """The conflict if one of `keys`, or for None any key, may have changed in `unlisted_since`.
+
+        `new_keys` are those of them that had no row at `position`, if that is known.
+        """
         ranges = self.unlisted_since(store.definition.id, position)
         if not ranges:
             return None
+        if new_keys is not None and all(one.are_new for one in ranges):
+            keys = new_keys
         if keys is not None:
             suspects = (key for key in keys if any(one.covers(key) for one in ranges))
             may_be_deleted = self.summary.may_have_deleted(store.definition.id, position)
@@ -308,7 +315,7 @@ def _write_conflict(
     if staged is None:
         is_changed = history.may_have_changed(store, position, len(rows))
         conflict = _lost_against(store, rows, position) if is_changed else None
-        return conflict or history.unlisted_conflict(store, rows, position)
+        return conflict or history.unlisted_conflict(store, rows, position, table.new_keys)
     changed = (key for key, mark in store.touched.items() if mark[0] > position and key != REWRITTEN)
     conflict = _lost_against(store, {key: None for key in changed if key in rows}, position)
     if conflict is None and any(map(staged.key_range.overlaps, history.unlisted_since(table.table_id, position))):

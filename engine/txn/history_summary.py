@@ -5,6 +5,7 @@
    up to the horizon, the summary knows only which tables they changed.
 3. The keys of a staged commit (R17) never enter the history. The summary has their range.
 4. Any key in such a table or range counts as changed, except one that has no row while nothing was deleted.
+5. A range of new keys does not cover a key that had a row at the snapshot.
 
 A summary can thus add conflicts, and never hides one. Weights come from the log and are part of snapshots, so all nodes
 have the same horizon. The constants are part of the protocol.
@@ -31,10 +32,14 @@ BOUND_BYTES: Final = 128
 
 
 class KeyRange(NamedTuple):
-    """The keys whose encodings begin with `low`, `high` or bytes between them. The default range is empty."""
+    """The keys whose encodings begin with `low`, `high` or bytes between them. The default range is empty.
+
+    `are_new` says that none of the changed keys had a row before.
+    """
 
     low: bytes = b"\xff"
     high: bytes = b""
+    are_new: bool = True
 
     def covers(self, key: Key) -> bool:
         """Whether a key lies in the range."""
@@ -44,13 +49,13 @@ class KeyRange(NamedTuple):
         """Whether a key can lie in both ranges."""
         return max(self.low, other.low) <= min(self.high, other.high)
 
-    def including(self, keys: Iterable[Key]) -> "KeyRange":
+    def including(self, keys: Iterable[Key], are_new: bool) -> "KeyRange":
         """Return the range that also covers `keys`."""
         encoded = list(map(encode_key, keys))
-        return KeyRange(min([self.low, *encoded])[:BOUND_BYTES], max([self.high, *encoded])[:BOUND_BYTES])
+        return KeyRange(min([self.low, *encoded])[:BOUND_BYTES], max([self.high, *encoded])[:BOUND_BYTES], are_new)
 
 
-ALL_KEYS: Final = KeyRange(b"", b"\xff")
+ALL_KEYS: Final = KeyRange(b"", b"\xff", are_new=False)
 
 
 @dataclass(slots=True)
@@ -121,7 +126,7 @@ class HistorySummary:
             int(closed_at),
             int(began_at),
             _pairs(periods),
-            [(int(at), int(table), KeyRange(b"" + low, b"" + high)) for at, table, low, high in ranges],
+            [(int(at), int(table), KeyRange(b"" + low, b"" + high, bool(new))) for at, table, low, high, new in ranges],
             dict(_pairs(changed_at)),
             dict(_pairs(deleted_at)),
         )

@@ -64,6 +64,9 @@ class RowLocker(Protocol):
     def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], mode: int) -> bool:
         """Lock all the rows without waiting, or return False and lock none."""
 
+    def run_ddl(self, transaction: "Transaction", work: Callable[[], object]) -> None:
+        """Run long work before a commit. The session can cancel it, and reports the progress of its builds."""
+
     def for_commit(self, *, has_ddl: bool) -> Any:
         """What a replicated commit asks of the cluster's lock server, or None."""
 

@@ -15,7 +15,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, Waivers
 from exdbsql.engine.txn.history_summary import KeyRange
-from exdbsql.engine.txn.index_keys import IndexKeys, Writes
+from exdbsql.engine.txn.index_keys import IndexKeys, Writes, value_from_wire
 from exdbsql.engine.txn.moved_rows import MovingWrites
 from exdbsql.engine.txn.serialized_read_set import SerializedReads, reads_from_wire
 from exdbsql.schema.errors import ProtocolError
@@ -38,26 +38,31 @@ class TableWrites:
         table_id, shape: which table, and which form of it, the rows are for.
         rows: key -> new row, or None if the row is deleted; in the order of the transaction's writes.
         keys: their keys in functional indexes; None without such indexes, or below feature level 3.
+        new_keys: the keys that had no row. They are listed only while a staged commit is under way (R3).
         staged: None unless the rows came in parts. Their claims are not in `keys` then.
     """
 
     # No named tuples, here and below: every node makes them for each commit, and of these the interpreter makes each.
-    __slots__ = ("keys", "rows", "shape", "staged", "table_id")
+    __slots__ = ("keys", "new_keys", "rows", "shape", "staged", "table_id")
 
     def __init__(
         self, table_id: int, shape: str, rows: Writes, keys: IndexKeys | None = None, staged: Staged | None = None
     ) -> None:
         self.staged = staged
+        self.new_keys: Iterable[Key] | None = None
         self.keys = keys
         self.table_id = table_id
         self.shape = shape
         self.rows = rows
 
     def to_wire(self) -> list[Any]:
-        """Table, shape, the row keys, the row of each, and any index keys and origins."""
+        """Table, shape, the row keys, the row of each, and any index keys, origins and new keys."""
         rows = self.rows
         wire = [self.table_id, self.shape, list(rows), list(rows.values())]
         index_keys = None if self.keys is None else self.keys.to_bytes()
+        if self.new_keys is not None:
+            origins = rows.origins if type(rows) is MovingWrites else {}
+            return [*wire, index_keys, list(origins), list(origins.values()), self.new_keys]
         if type(rows) is MovingWrites:
             return [*wire, index_keys, list(rows.origins), list(rows.origins.values())]
         return wire if index_keys is None else [*wire, index_keys]
@@ -102,9 +107,11 @@ class WriteSet:
                 index_keys = IndexKeys.from_bytes(rest[0]) if rest and rest[0] is not None else None
                 store = stores.get(table_id)
                 writes = rows_by_key(keys, rows, store if store is not None and store.shape == shape else None)
-                if len(rest) > 1:
-                    writes = MovingWrites(writes, dict(zip(*rest[1:], strict=True)))
+                if len(rest) > 1 and rest[1]:
+                    writes = MovingWrites(writes, dict(zip(*rest[1:3], strict=True)))
                 tables.append(TableWrites(int(table_id), str(shape), writes, index_keys))
+                if len(rest) > 3:
+                    tables[-1].new_keys = list(map(value_from_wire, rest[3]))
             if len(unpacked) == 2:
                 return WriteSet(int(unpacked[0]), tuple(tables))
             waivers = {(str(table), str(key)): dict.fromkeys(values) for table, key, values in unpacked[3:]}

@@ -110,7 +110,7 @@ class _SentRows:
 
 
 @dataclass(slots=True, weakref_slot=True)
-class _Sent:
+class SentAhead:
     """What has gone ahead of one transaction.
 
     Attributes:
@@ -147,6 +147,7 @@ class _Sent:
                 new = {key: row for key, row in writes.rows.items() if key not in known or known[key] is not row}
                 gone = [key for key in known if key not in writes.rows]
             rest.append(TableWrites(writes.table_id, writes.shape, with_origins_of(writes.rows, new), writes.keys))
+            writes.new_keys = None  # The origin certifies `write_set`, and must know no more than the other nodes.
             taken_back.append([writes.table_id, gone])
         left = WriteSet(write_set.snapshot_position, tuple(rest), write_set.read_set, write_set.waivers).to_bytes()
         self.whole, self.rest = write_set, (taken_back, left)
@@ -164,8 +165,8 @@ class EarlyData:
     def __init__(self, sender: Sender, prefix: bytes) -> None:
         self._sender = sender
         self._token_prefix = prefix
-        self._sent: dict[Transaction, _Sent] = {}
-        self._ending: weakref.WeakValueDictionary[bytes, _Sent] = weakref.WeakValueDictionary()
+        self._sent: dict[Transaction, SentAhead] = {}
+        self._ending: weakref.WeakValueDictionary[bytes, SentAhead] = weakref.WeakValueDictionary()
 
     def after_statement(self, transaction: Transaction) -> None:
         """Send the new rows if there are enough. After a network error, the commit carries all rows."""
@@ -175,16 +176,16 @@ class EarlyData:
         if sent is not None and sent.data_bytes >= SENT_BYTES:
             return
         for store, writes in changes_of(transaction):
-            if store.kind is not TableKind.REPLICATED:
+            if store.kind is not TableKind.REPLICATED or not isinstance(writes, dict):  # spilled rows are staged
                 continue
             known = None if sent is None else sent.tables.get(store.definition.id)
             if len(writes) < (0 if known is None else known.count) + FROM_ROWS:
                 continue
             if sent is None:
-                sent = self._sent[transaction] = _Sent(self._token_prefix + secrets.token_bytes(8))
+                sent = self._sent[transaction] = SentAhead(self._token_prefix + secrets.token_bytes(8))
             self._send_new(sent, transaction.by_table[store])
 
-    def _send_new(self, sent: _Sent, overlay: Overlay) -> None:
+    def _send_new(self, sent: SentAhead, overlay: Overlay) -> None:
         table_id, writes = overlay.store.definition.id, overlay.writes
         known = sent.tables.get(table_id)
         if known is None:
@@ -203,7 +204,7 @@ class EarlyData:
             sent.data_bytes += len(data)
             sent.rows_per_part = max(1, min(MOST_ROWS, len(some) * PART_BYTES // len(data)))
 
-    def take(self, transaction: Transaction) -> _Sent | None:
+    def take(self, transaction: Transaction) -> SentAhead | None:
         """Remove and return the record of a transaction that is ending."""
         sent = self._sent.pop(transaction, None)
         if sent is not None:
@@ -219,7 +220,7 @@ class EarlyData:
         sent = self._ending.get(token)
         return None if sent is None or sent.rest != (taken_back, rest) else sent.whole
 
-    def drop(self, sent: _Sent | None) -> None:
+    def drop(self, sent: SentAhead | None) -> None:
         """Discard parts that are no longer needed."""
         if sent is not None:
             self._sender.send_ahead(codec.pack([DROP, sent.token]))

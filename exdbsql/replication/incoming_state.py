@@ -13,6 +13,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.progress import INTERVAL_S
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
+from exdbsql.replication.stages import Stages
 from exdbsql.schema.base.decimal_context import in_own_context
 
 log = logging.getLogger("exdbsql.cluster")
@@ -24,17 +25,19 @@ class IncomingState:
     Attributes:
         records: the chunks before those of the engine: early data, commit IDs and tokens. Their size is bounded.
         tables: the engine's part.
+        stages: the parts of large commits, which come last. Only a local checkpoint may refer to key spaces.
     """
 
-    def __init__(self, engine: Engine) -> None:
+    def __init__(self, engine: Engine, *, is_local: bool = False) -> None:
+        self.stages, self._is_local = Stages(engine), is_local
         self.records: list[bytes] = []
         self.tables = SnapshotImport(engine)
         self._size, self._logged_at = 0, monotonic()
 
     @classmethod
-    def of(cls, engine: Engine, chunks: Iterator[bytes]) -> "IncomingState":
+    def of(cls, engine: Engine, chunks: Iterator[bytes], *, is_local: bool = False) -> "IncomingState":
         """Read all chunks of a snapshot, or return the state that they refer to."""
-        state = cls(engine)
+        state = cls(engine, is_local=is_local)
         for chunk in chunks:
             if isinstance(chunk, _Reference):
                 return chunk.state
@@ -43,7 +46,9 @@ class IncomingState:
 
     def add(self, chunk: bytes) -> None:
         """Take the next chunk. Raises ProtocolError if it is invalid."""
-        if self.tables.has_begun or is_head(chunk):
+        if self.tables.is_complete:
+            self.stages.add_chunk(chunk, is_local=self._is_local)
+        elif self.tables.has_begun or is_head(chunk):
             self.tables.add(chunk)
         else:
             self.records.append(chunk)

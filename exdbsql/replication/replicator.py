@@ -3,7 +3,7 @@
 1. A transaction that changed no replicated table commits locally, without messages or a quorum.
 2. Otherwise the engine prepares it (:meth:`Replication.commit`). This detects conflicts with applied commits and
    reserves its LOCAL and DISTRIBUTED rows.
-3. The write set is proposed with a token that is unique to this process.
+3. The write set is proposed with a token that is unique to this process. A large one goes ahead in parts (R17).
 4. Every node applies the entry in log order (:mod:`exdbsql.replication.state_machine`) with the same outcome (R2,
    deterministic certification). The origin finds the prepared transaction by its token and publishes its node-local
    rows in the same step.
@@ -21,7 +21,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import ENTRY_INDEX_KEYS, LEVEL_3_DDL, LOCK_EPOCHS
+from exdbsql.cluster.features import ENTRY_INDEX_KEYS, LEVEL_3_DDL, LOCK_EPOCHS, STAGED_COMMITS
+from exdbsql.cluster.host.node import COMMAND_LIMIT, too_large
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import Origin
@@ -45,10 +46,13 @@ from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.peer_builds import BuildService
 from exdbsql.replication.rehearsals import Peers, rehearse_commit
 from exdbsql.replication.sql_addresses import SqlAddresses
+from exdbsql.replication.stage_sender import ENTRY_BYTES, StageSender
+from exdbsql.replication.staged_rows import OutgoingRows, load_spilled_rows
 from exdbsql.replication.state_machine import (
     ReplicatedStateMachine,
     closing_command,
     is_brief,
+    staged_command,
     transaction_command,
     with_notifications,
 )
@@ -120,10 +124,12 @@ class Replication:
         self._recovery = InDoubtRecovery(engine, self._kept, self._prepared, storage)
         self.log = ReplicatedStateMachine(engine, node_id, self._prepared, self._kept, storage)
         self.log.bound_chunks(max_rows, max_bytes)
+        self._stages = StageSender(self.log)
         self._part_prefix = early_data.new_token_prefix(node_id)
         self._builds = BuildService(engine, self.log, self.log.backup_marks)
         self.sql_addresses = SqlAddresses(self._builds)
         engine.sequence_log = LoggedSequences(self._ask)
+        engine.expects_staged = self.log.has_stages
         engine.sequences.holding = holding
         engine.enter_cluster(node_id, secrets.randbits(32))
         if storage is not None:
@@ -147,7 +153,7 @@ class Replication:
             send_early: send rows of large transactions while they run.
             awaits_seed: the log on the disk does not have the seed rows yet.
         """
-        self.node = node
+        self.node = self._stages.node = node
         self._send_early(send_early)
         self._save_folder = self._kept.save_folder = save_folder
         if self.storage is not None:
@@ -216,6 +222,7 @@ class Replication:
         Its rows stay readable from then on, even if it loses the quorum before the first read.
         """
         self._recovery.end()
+        self._stages.discard_abandoned()
         if self.storage is not None:
             self.storage.check_schema()
         self.has_diverged = False
@@ -358,18 +365,18 @@ class Replication:
                 self.prefer_level(LOCK_EPOCHS)
             if not self._engine.sends_keys:
                 self._activate_features(transaction)
-            prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
-            if ahead is not None and prepared.definitions is None and ahead.arrived():
-                command = codec.pack(ahead.command(token, prepared.write_set))
+            if transaction.has_spilled and (rows := OutgoingRows(transaction)).tables:
+                prepared, command = self._prepare_spilled(token, transaction, rows, ahead)
             else:
-                command = transaction_command(token, prepared, transaction.builds)
-                if self.log.early is not None:
-                    self.log.early.drop(ahead)
+                prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
+                command = self._command_of(token, prepared, transaction, ahead)
             if sent is not None:
                 command = with_notifications(sent, command)
             if self.storage is not None and prepared.kept_changes:
                 self.storage.keep_prepared(token, prepared)
                 command = with_local_writes(self._take_place(token), token, command)
+            if len(command) > ENTRY_BYTES and self._may_stage(len(command) > COMMAND_LIMIT):
+                command = self._stages.shorten(token, command)
         except BaseException:  # an interrupt too: nothing has been proposed
             transaction.rollback()
             self._settle(token, committed=False)
@@ -383,6 +390,38 @@ class Replication:
                 self.log.early.drop(ahead)
             raise outcome
         self._settle(token, committed=True)
+
+    def _command_of(
+        self, token: bytes, prepared: PreparedCommit, transaction: Transaction, ahead: early_data.SentAhead | None
+    ) -> bytes:
+        if ahead is not None and prepared.definitions is None and ahead.arrived():
+            return codec.pack(ahead.command(token, prepared.write_set))
+        if self.log.early is not None:
+            self.log.early.drop(ahead)
+        return transaction_command(token, prepared, transaction.builds)
+
+    def _prepare_spilled(
+        self, token: bytes, transaction: Transaction, rows: OutgoingRows, ahead: early_data.SentAhead | None
+    ) -> tuple[PreparedCommit, bytes]:
+        """The parts precede the origin's checks, so that few entries lie between those and certification."""
+        announce = partial(self._prepared.__setitem__, token)
+        if self.log.early is not None:
+            self.log.early.drop(ahead)
+        if not self._may_stage(activates=True):
+            if (size := sum(map(len, rows.batches()))) > COMMAND_LIMIT:
+                raise too_large(size)
+            prepared = self._engine.prepare_commit(transaction, announce)
+            load_spilled_rows(prepared.write_set)
+            return prepared, transaction_command(token, prepared, transaction.builds)
+        self._engine.sends_keys = True
+        self._stages.send_rows(token, transaction, rows)
+        prepared = self._engine.prepare_commit(transaction, announce)
+        return prepared, staged_command(token, prepared, transaction.builds, rows)
+
+    def _may_stage(self, activates: bool) -> bool:
+        if activates:
+            self.prefer_level(STAGED_COMMITS)
+        return bool(self.node.feature_level >= STAGED_COMMITS)
 
     def rehearse(self, transaction: Transaction) -> None:
         """See `rehearse_commit`."""
@@ -439,6 +478,7 @@ class Replication:
             return outcome
         except CommitOutcomeUnknownError as error:
             self._unknown[error.transaction_id] = token
+            self._stages.release(token)
             raise
         except Error:
             is_in_doubt = False
@@ -454,6 +494,7 @@ class Replication:
         """The end of a commit that nobody waits for any more."""
         if isinstance(outcome, CommitOutcomeUnknownError):
             self._unknown[outcome.transaction_id] = token
+            self._stages.release(token)
         else:
             self._settle(token, committed=not isinstance(outcome, Error))
 
@@ -467,6 +508,8 @@ class Replication:
                 self._engine.abort_prepared(prepared)
                 if self.storage is not None and prepared.kept_changes:
                     self.storage.drop_prepared(token)
+        if self.log.own_stages:
+            self._stages.release(token)
         place = self._places.pop(token, None) if self._places else None
         if place is not None:
             self._free_places.append(place)

@@ -8,6 +8,8 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 
 - ``["resolved", token, resolved DDL, write set]``: a transaction with DDL (:mod:`exdbsql.engine.ddl.ddl_commits`). Below
   feature level 2, earlier releases logged its text (:mod:`exdbsql.engine.compat.text_ddl`).
+- ``["staged", token, resolved DDL or b"", write set, outlines, stage id, number of parts]``: a transaction whose rows
+  went ahead (:mod:`exdbsql.replication.staged_rows`).
 - ``["notify", database, pid, channels and payloads, command]``: a transaction that sends notifications if it commits.
 - ``["take" | "set" | "return", id, ...]``: sequence operations (:mod:`exdbsql.replication.logged_sequences`).
 - ``["backup", token]``: the position of a backup (:mod:`exdbsql.replication.backup_marks`).
@@ -15,12 +17,14 @@ A command is the byte "T" followed by a token and a write set, or one of these m
   (:mod:`exdbsql.replication.commit_ids`).
 
 :mod:`exdbsql.replication.node_local_writes` adds a prefix if the commit has durable node-local writes.
+:mod:`exdbsql.replication.stages` has the commands that begin with "S".
 """
 
 import itertools
 from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
+from weakref import WeakKeyDictionary
 
 from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL
 from exdbsql.cluster.state_machine import Origin, Part
@@ -41,6 +45,8 @@ from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.incoming_state import IncomingState
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.staged_rows import IncomingRows, OutgoingRows, add_staged_rows
+from exdbsql.replication.stages import DISCARD, JOIN, PART, STAGING, Stage, Stages, discarded_conflict
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -51,6 +57,7 @@ CLOSE: Final = "close"
 _TRANSACTION: Final = b"T"
 _HEAD_BYTES: Final = 1 + commit_ids.NAME_BYTES
 _RESOLVED: Final = "resolved"
+_STAGED: Final = "staged"
 _NOTIFY: Final = "notify"
 _SEQUENCE_KINDS: Final = tuple(codec.pack(kind) for kind in logged_sequences.KINDS)
 _MAX_SNAPSHOT_BYTES: Final = 1024 * 1024
@@ -72,6 +79,8 @@ class ReplicatedStateMachine:
         broker: receives the notifications of committed transactions in log order.
         named: the IDs of recent commits.
         backup_marks: the snapshots of backups of all nodes.
+        stages: the parts of large commits.
+        own_stages: by stage id, the tokens of this process's unfinished commits.
     """
 
     def __init__(
@@ -87,6 +96,9 @@ class ReplicatedStateMachine:
         self.named = commit_ids.CommitRegistry()
         self.broker = NotificationBroker()
         self.backup_marks = BackupMarks(engine)
+        self.stages = Stages(engine)
+        self.own_stages: dict[bytes, bytes] = {}
+        self._incoming: WeakKeyDictionary[Stage, IncomingRows] = WeakKeyDictionary()
         self._engine = engine
         self._node_id = node_id
         self._prepared = prepared
@@ -117,7 +129,7 @@ class ReplicatedStateMachine:
         if self._kept:
             self._kept.bring_back(index)
         history = self._engine.certification
-        if history.claims.are_required:
+        if history.claims.are_required and not command.startswith(STAGING):
             history.summary.weight += len(command)
         try:
             if command.startswith(_TRANSACTION):  # nearly always
@@ -137,6 +149,8 @@ class ReplicatedStateMachine:
                 if outcome is None:
                     self._local_write_tokens.add(origin.node_id, origin.incarnation, command)
                 return outcome
+            if command[:1] == STAGING:
+                return self._apply_staging(index, origin, codec.unpack(command[1:]))
             return self._apply_other(index, origin, codec.unpack(command))
         except ProtocolError as error:
             return error  # what cannot be read can be read nowhere: it is void, and no reason for a node to end
@@ -153,14 +167,17 @@ class ReplicatedStateMachine:
             case [str(kind), str(database), int(pid), list(messages), bytes(inner)] if kind == _NOTIFY:
                 return self._apply_notifying(index, origin, inner, Sent(database, pid, _read_messages(messages)))
             case [str(kind), bytes(token), bytes(ddl), bytes(data)] if kind == _RESOLVED:
-                resolved, rows = ResolvedDdl.from_bytes(ddl), WriteSet.from_bytes(data)
-                if resolved.parts:
-                    parts = self._parts.take(resolved.rehearsal, sum(resolved.parts))
-                    if isinstance(parts, Error):
-                        return parts
-                    resolved = with_parts(resolved, parts)
-                apply = partial(self._engine.apply_ddl, index, origin.node_id, resolved, rows)
-                return self._apply_ddl(index, origin, token, apply)
+                return self._apply_resolved(index, origin, token, ddl, WriteSet.from_bytes(data))
+            case [str(kind), bytes(token), bytes(ddl), bytes(data), list(outlines), bytes(stage_id), int(count)] if (
+                kind == _STAGED
+            ):
+                rows = with_room(partial(self._staged_write_set, data, outlines, stage_id, count))
+                if rows is None:
+                    return discarded_conflict()
+                if ddl:
+                    return self._apply_resolved(index, origin, token, ddl, rows)
+                apply = partial(self._engine.apply_write_set, index, origin.node_id, rows)
+                return self._apply_commit(index, origin, token, apply)
             case [str(kind), bytes(ahead), bytes(data)] if kind == early_data.PART:
                 return self._parts.add(index, ahead, data)
             case [str(kind), bytes(ahead)] if kind == early_data.DROP:
@@ -190,10 +207,54 @@ class ReplicatedStateMachine:
             case [str(kind), str(text)] if kind in (text_ddl.STATEMENT, text_ddl.EXTENDED_STATEMENT):
                 return with_room(partial(text_ddl.apply_statement, self._engine, index, kind, text))
             case [str(kind), bytes(token), *texts] if kind == text_ddl.TRANSACTION:
-                return self._apply_ddl(
+                return self._apply_commit(
                     index, origin, token, text_ddl.read_entry(self._engine, index, origin.node_id, texts)
                 )
         raise ProtocolError("log entry is neither a transaction nor DDL")
+
+    def _apply_resolved(self, index: int, origin: Origin, token: bytes, ddl: bytes, rows: WriteSet) -> Error | None:
+        resolved = ResolvedDdl.from_bytes(ddl)
+        if resolved.parts:
+            parts = self._parts.take(resolved.rehearsal, sum(resolved.parts))
+            if isinstance(parts, Error):
+                return parts
+            resolved = with_parts(resolved, parts)
+        apply = partial(self._engine.apply_ddl, index, origin.node_id, resolved, rows)
+        return self._apply_commit(index, origin, token, apply)
+
+    def _apply_staging(self, index: int, origin: Origin, command: object) -> object:
+        match command:
+            case [str(kind), bytes(stage_id), int(number), bytes(data)] if kind == PART:
+                stage = self.stages.add(origin.node_id, stage_id, number, data)
+                if stage is not None and stage_id not in self.own_stages:
+                    if stage not in self._incoming:
+                        self._incoming[stage] = IncomingRows(self._engine)
+                    with_room(partial(self._incoming[stage].decode_some, stage))
+                return Part()
+            case [str(kind), bytes(stage_id)] if kind == DISCARD:
+                self.stages.by_id.pop(stage_id, None)
+                return Part()
+            case [str(kind), bytes(stage_id), int(count)] if kind == JOIN:
+                if (stage := self.stages.take(stage_id, count)) is None:
+                    return discarded_conflict()
+                return self.apply(index, origin, b"".join(map(stage.part, range(count))))
+        raise ProtocolError("invalid command for a staged commit")
+
+    def _staged_write_set(self, rest: bytes, outlines: list[Any], stage_id: bytes, count: int) -> WriteSet | None:
+        """Close a stage and return its write set, or None if parts are missing. The origin still has the rows."""
+        if (stage := self.stages.take(stage_id, count)) is None:
+            return None
+        if (prepared := self._prepared.get(self.own_stages.get(stage_id, b""))) is None:
+            writes = (self._incoming.pop(stage, None) or IncomingRows(self._engine)).decode_all(stage)
+        else:
+            writes = {table.table_id: table.rows for table in prepared.write_set.tables}
+        write_set = WriteSet.from_bytes(rest)
+        add_staged_rows(write_set, outlines, stage, writes)
+        return write_set
+
+    def has_stages(self) -> bool:
+        """Whether a large commit is under way, whose checks and last entry may take long."""
+        return bool(self.stages.by_id)
 
     def _apply_notifying(self, index: int, origin: Origin, command: bytes, sent: Sent) -> object:
         outcome = self.apply(index, origin, command)
@@ -201,7 +262,7 @@ class ReplicatedStateMachine:
             self.broker.deliver(sent)
         return outcome
 
-    def _apply_ddl(
+    def _apply_commit(
         self, index: int, origin: Origin, token: bytes, apply: Callable[[PreparedCommit | None], Error | None]
     ) -> Error | None:
         if (late := self.named.refusal(token, origin.incarnation)) is not None:
@@ -229,7 +290,7 @@ class ReplicatedStateMachine:
     def _chunks(self, without: Collection[int] = (), *, is_local: bool = False) -> Iterator[bytes]:
         beside = itertools.chain(self._parts.chunks(), self.named.chunks(), (self._local_write_tokens.chunk(),))
         tables = export_replicated(self._engine, self._max_rows, self._max_bytes, self._by_column, without)
-        return itertools.chain(beside, tables)
+        return itertools.chain(beside, tables, self.stages.chunks(is_local=is_local))
 
     def new_spool(self) -> IncomingState:
         """A spool that prepares the chunks of a snapshot for `restore` as they arrive."""
@@ -241,7 +302,8 @@ class ReplicatedStateMachine:
         self.broker.mark_gap("The node caught up with its cluster from a snapshot.")
 
     def _restore(self, chunks: Iterator[bytes]) -> None:
-        state = IncomingState.of(self._engine, chunks if self.starting is None else self.starting.restoring(chunks))
+        chunks = chunks if self.starting is None else self.starting.restoring(chunks)
+        state = IncomingState.of(self._engine, chunks, is_local=self.starting is not None)
         records, tables = iter(state.records), state.tables
         parts = early_data.Parts.from_chunks(records)
         named = self.named.after(records)
@@ -251,6 +313,7 @@ class ReplicatedStateMachine:
         tables.require_complete()
         if self.starting is not None:
             self._parts, self.named, self._local_write_tokens = parts, named, local_write_tokens
+            self.stages = state.stages
             tables.install()
             self.starting.restored()
             return
@@ -261,6 +324,7 @@ class ReplicatedStateMachine:
         took_place = local_write_tokens.of_node(self._node_id)
         committed = [prepared for token, prepared in copy_of(self._prepared).items() if token in took_place]
         tables.install(committed)
+        self.stages = state.stages
         self._parts, self.named, self._local_write_tokens = parts, named, local_write_tokens
         self._kept.after_snapshot()
 
@@ -283,12 +347,21 @@ def is_brief(command: bytes) -> bool:
 
 def transaction_command(token: bytes, prepared: PreparedCommit, builds: Builds | None = None) -> bytes:
     """Encode a prepared commit. `token` identifies it on its origin. `builds` knows the parts of its DDL."""
-    definitions = prepared.definitions
-    if definitions is None:
+    if prepared.definitions is None:
         return _TRANSACTION + token + prepared.to_bytes()
-    assert definitions.resolved is not None
-    resolved = without_parts(definitions.resolved, {} if builds is None else builds.ahead)
-    return codec.pack([_RESOLVED, token, resolved.to_bytes(), prepared.to_bytes()])
+    return codec.pack([_RESOLVED, token, _ddl_of(prepared, builds), prepared.to_bytes()])
+
+
+def staged_command(token: bytes, prepared: PreparedCommit, builds: Builds | None, rows: OutgoingRows) -> bytes:
+    """Like `transaction_command`, after the parts of `rows` are in the log. Raises ConflictError."""
+    return codec.pack([_STAGED, token, _ddl_of(prepared, builds), *rows.rest(prepared.write_set), *rows.stage])
+
+
+def _ddl_of(prepared: PreparedCommit, builds: Builds | None) -> bytes:
+    if prepared.definitions is None:
+        return b""
+    assert prepared.definitions.resolved is not None
+    return without_parts(prepared.definitions.resolved, {} if builds is None else builds.ahead).to_bytes()
 
 
 def with_notifications(sent: Sent, command: bytes) -> bytes:

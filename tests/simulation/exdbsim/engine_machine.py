@@ -176,12 +176,13 @@ class EngineMachine:
         self.position = index
         self.applied.add(origin)
         took_effect = not isinstance(result, Exception)
-        self.effective += took_effect and (
-            command[:1] in (b"T", OWN_PART) or codec.unpack(command)[0] not in ("ddl", "ddl1", CLOSE)
-        )
+        self.effective += took_effect and self._is_transaction(command)
         self.calls.append((index, origin, took_effect))
         self._look()
         return result
+
+    def _is_transaction(self, command: bytes) -> bool:
+        return command[:1] in (b"T", OWN_PART) or codec.unpack(command)[0] not in ("ddl", "ddl1", CLOSE)
 
     def _look(self) -> None:
         transaction = self.engine.begin(read_only=True)

@@ -1,0 +1,190 @@
+"""Turns the spilled rows of a transaction into the parts of a stage, and the parts back into its writes (R17).
+
+Part 0 is the transaction's dictionary, so a node can index rows whose table does not exist yet. Each further part has
+batches, which are write sets of one table with the claims of their rows. No key is in two batches. The last entry has
+the rest of the commit, and an *outline* of each staged table: its id, its `KeyRange` and whether it deletes rows.
+
+A node decodes parts as they arrive. The result is a cache, which it makes again after a restart or a snapshot.
+"""
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final
+
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.history_summary import KeyRange
+from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys, Writes
+from exdbsql.engine.txn.moved_rows import MovingWrites
+from exdbsql.engine.txn.rebuilds import rebuilt
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.write_set import Staged, TableWrites, WriteSet
+from exdbsql.replication.stages import Stage
+from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.types.codec import pack, unpack
+
+PART_BYTES: Final = 256 << 10
+"""A part ends with the batch that reaches this size."""
+
+DECODED_AT_ONCE: Final = 3
+"""A node that has lost its cache catches up by decoding so many parts for each new one."""
+
+
+class OutgoingRows:
+    """The spilled writes of one transaction to replicated tables.
+
+    Attributes:
+        tables: the writes by table.
+        sent_rows: the number of rows that `parts` has given.
+        stage: the id of their stage and its number of parts, once all are in the log.
+    """
+
+    def __init__(self, transaction: Transaction) -> None:
+        self.tables = {
+            store: writes
+            for store, writes in changes_of(transaction)
+            if store.kind is REPLICATED and isinstance(writes, SpilledWrites)
+        }
+        self.sent_rows = 0
+        self.stage = b"", 0
+        self._dictionary, self._snapshot = transaction.below, transaction.snapshot
+        self._indexes = {store: store.functional_indexes for store in self.tables}
+        self._outlines: dict[int, tuple[KeyRange, bool]] = {}
+
+    def parts(self) -> Iterator[bytes]:
+        """Yield the parts in the order of their numbers."""
+        yield pack(dictionary_to_wire(self._dictionary))
+        batches: list[bytes] = []
+        for batch in self.batches():
+            batches.append(batch)
+            if sum(map(len, batches)) >= PART_BYTES:
+                yield pack(batches)
+                batches = []
+        if batches:
+            yield pack(batches)
+
+    def batches(self) -> Iterator[bytes]:
+        """Yield the encoded batches of all tables."""
+        for store, writes in self.tables.items():
+            keys, has_claims = KeyRange(), any(index.is_constraint for index in store.functional_indexes)
+            for batch in writes.batches():
+                claims = IndexKeys(0, CostlyKeys().for_entry(store, batch).claimed) if has_claims else None
+                are_new = (
+                    keys.are_new
+                    and store.is_committed
+                    and store.get_many(batch, self._snapshot).count(None) == len(batch)
+                )
+                keys = keys.including(batch, are_new)
+                self.sent_rows += len(batch)
+                yield WriteSet(0, (TableWrites(store.definition.id, store.shape, batch, claims),)).to_bytes()
+            self._outlines[store.definition.id] = keys, writes.deletions > 0
+
+    def rest(self, write_set: WriteSet) -> tuple[bytes, list[Any]]:
+        """Return the prepared write set without the staged rows, and the outlines.
+
+        Raises:
+            ConflictError: a table has got other indexes than the claims in the parts are for.
+        """
+        for store, indexes in self._indexes.items():
+            if store.functional_indexes != indexes:
+                raise constraints.missing_table_conflict(store.name)
+        tables = tuple(map(_without_spilled_rows, write_set.tables))
+        rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers)
+        return rest.to_bytes(), [[table_id, *keys, deletes] for table_id, (keys, deletes) in self._outlines.items()]
+
+
+def load_spilled_rows(write_set: WriteSet) -> None:
+    """Below feature level 3, bring the rows of a prepared commit into memory for one entry."""
+    for table in write_set.tables:
+        if isinstance(table.rows, SpilledWrites):
+            table.rows, table.keys = dict(table.rows.items()), None
+
+
+def _without_spilled_rows(table: TableWrites) -> TableWrites:
+    if not isinstance(rows := table.rows, SpilledWrites):
+        return table
+    return TableWrites(table.table_id, table.shape, MovingWrites({}, rows.origins) if rows.origins else {}, table.keys)
+
+
+class IncomingRows:
+    """The decoded parts of one stage: on disk where the placement allows, and otherwise in memory."""
+
+    def __init__(self, engine: Engine) -> None:
+        self._engine = engine
+        self._decoded = 0
+        self._dictionary = Dictionary()
+        self._stand_ins: dict[int, TableStore] = {}
+        self._writes: dict[int, SpilledWrites | dict[Key, Row | None]] = {}
+
+    def decode_some(self, stage: Stage) -> None:
+        """Decode the next few parts. One without valid rows stays undecoded, so `decode_all` fails on every node."""
+        with suppress(ProtocolError):
+            self._decode_to(stage, self._decoded + DECODED_AT_ONCE)
+
+    def decode_all(self, stage: Stage) -> Mapping[int, Writes]:
+        """Return the writes of a complete stage by table id. Raises ProtocolError."""
+        self._decode_to(stage, len(stage.parts))
+        return self._writes
+
+    def _decode_to(self, stage: Stage, end: int) -> None:
+        while self._decoded < end and self._decoded in stage.parts:
+            data = stage.part(self._decoded)
+            if self._decoded == 0:
+                self._dictionary = dictionary_from_wire(unpack(data))
+            else:
+                for table in _batches_in(data, self._stand_ins):
+                    self._writes_of(table.table_id).update(table.rows)
+            self._decoded += 1
+
+    def _writes_of(self, table_id: int) -> SpilledWrites | dict[Key, Row | None]:
+        if table_id not in self._writes:
+            if (table := self._dictionary.table_by_id(table_id)) is None:
+                raise ProtocolError(f"a staged commit has rows of a table {table_id} that its dictionary lacks")
+            store = TableStore(table, 0)
+            if self._engine.placement.allows_disk(table):
+                indexed = rebuilt(store, table, self._dictionary, {}, 0)
+                self._writes[table_id] = SpilledWrites(self._engine.disk, indexed)
+            else:
+                self._writes[table_id], self._stand_ins[table_id] = {}, store
+        return self._writes[table_id]
+
+
+def _batches_in(part: bytes, stores: Mapping[int, TableStore]) -> Iterator[TableWrites]:
+    batches = unpack(part)
+    if not isinstance(batches, list) or not all(isinstance(batch, bytes) for batch in batches):
+        raise ProtocolError("invalid part of a staged commit")
+    for batch in batches:
+        yield from WriteSet.from_bytes(batch, stores).tables
+
+
+def _claims_in(stage: Stage, table_id: int) -> Iterator[tuple[Writes, IndexKeys]]:
+    for number in range(1, len(stage.parts)):
+        for table in _batches_in(stage.part(number), {}):
+            if table.table_id == table_id and table.keys is not None:
+                yield table.rows, table.keys
+
+
+def add_staged_rows(rest: WriteSet, outlines: list[Any], stage: Stage, writes: Mapping[int, Writes]) -> None:
+    """Complete the decoded result of `OutgoingRows.rest`. Raises ProtocolError."""
+    tables = {table.table_id: table for table in rest.tables}
+    for outline in outlines:
+        match outline:
+            case [int(table_id), bytes(low), bytes(high), bool(are_new), bool(deletes)] if (
+                table_id in tables and table_id in writes
+            ):
+                table, rows = tables[table_id], writes[table_id]
+                if isinstance(table.rows, MovingWrites) and isinstance(rows, SpilledWrites):
+                    rows.origins = table.rows.origins
+                elif isinstance(table.rows, MovingWrites):
+                    rows = MovingWrites(rows, table.rows.origins)
+                table.rows = rows
+                table.staged = Staged(KeyRange(low, high, are_new), deletes, partial(_claims_in, stage, table_id))
+            case _:
+                raise ProtocolError("the parts of a staged commit do not match its tables")

@@ -1,0 +1,112 @@
+"""The parts of large commits that wait for their last entry (R17). They belong to the replicated state.
+
+A *stage* has numbered parts, which are bytes. A node that can keep tables on disk keeps them in a key space. The
+commands are the byte "S" followed by a msgpack list:
+
+- ``["part", id, number, bytes]``: part 0 opens the stage. Other parts may come in any order, and need an open stage.
+- ``["discard", id]``: any node may propose it at any time. A commit that lacks its stage aborts.
+- ``["join", id, count]``: the parts after the first are one long command, which is applied now.
+
+:mod:`.staged_rows` describes the stages that have rows, and :mod:`.stage_sender` their origin.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.disk.key_space import KeySpace
+from exdbsql.schema.errors import ConflictError, ProtocolError
+from exdbsql.schema.types.codec import pack, unpack
+
+STAGING: Final = b"S"
+PART: Final = "part"
+DISCARD: Final = "discard"
+JOIN: Final = "join"
+
+_SENT: Final = "staged part"
+_SAVED: Final = "saved stage"
+_NUMBER_BYTES: Final = 4
+
+
+def staging_command(*fields: object) -> bytes:
+    """Encode one of the commands."""
+    return STAGING + pack(fields)
+
+
+class Stage:
+    """The parts of one commit. A part never changes.
+
+    Attributes:
+        node_id: the origin.
+        space: where the parts are, or None if they are in memory.
+        parts: by number, a part or None for one in `space`.
+    """
+
+    def __init__(self, node_id: int, space: KeySpace | None) -> None:
+        self.node_id, self.space = node_id, space
+        self.parts: dict[int, bytes | None] = {}
+
+    def add(self, number: int, data: bytes) -> None:
+        """Store a part."""
+        if self.space is not None:
+            self.space.write([(number.to_bytes(_NUMBER_BYTES), data)])
+        self.parts[number] = data if self.space is None else None
+
+    def part(self, number: int) -> bytes:
+        """Return a stored part."""
+        data = self.parts[number] if self.space is None else self.space.get(number.to_bytes(_NUMBER_BYTES))
+        assert data is not None, f"part {number} of a staged commit is missing"
+        return data
+
+
+class Stages:
+    """The open stages of one node."""
+
+    def __init__(self, engine: Engine) -> None:
+        self.by_id: dict[bytes, Stage] = {}
+        self._engine = engine
+
+    def add(self, node_id: int, stage_id: bytes, number: int, data: bytes) -> Stage | None:
+        """Store a part, and return its stage unless that was discarded. Raises ProtocolError."""
+        if not 0 <= number < 256**_NUMBER_BYTES:
+            raise ProtocolError(f"invalid part number {number}")
+        if number == 0 and stage_id not in self.by_id:
+            uses_disk = self._engine.placement.budget is not None or self._engine.disk.is_open
+            self.by_id[stage_id] = Stage(node_id, self._engine.disk.new_space() if uses_disk else None)
+        stage = self.by_id.get(stage_id)
+        if stage is not None and number not in stage.parts:
+            stage.add(number, data)
+        return stage
+
+    def take(self, stage_id: bytes, count: int) -> Stage | None:
+        """Close a stage, and return it if it has exactly its `count` parts."""
+        stage = self.by_id.pop(stage_id, None)
+        return stage if stage is not None and len(stage.parts) == count == max(stage.parts) + 1 else None
+
+    def chunks(self, *, is_local: bool) -> Iterator[bytes]:
+        """Return the chunks of a snapshot of this moment. Those of a local checkpoint refer to key spaces."""
+        return _chunks([(stage_id, stage, list(stage.parts)) for stage_id, stage in self.by_id.items()], is_local)
+
+    def add_chunk(self, chunk: bytes, *, is_local: bool) -> None:
+        """Read one result of `chunks`. Raises ProtocolError."""
+        match unpack(chunk):
+            case [str(kind), bytes(stage_id), int(node_id), int(number), bytes(data)] if kind == _SENT:
+                self.add(node_id, stage_id, number, data)
+            case [str(kind), bytes(stage_id), int(node_id), int(space), list(numbers)] if kind == _SAVED and is_local:
+                stage = self.by_id[stage_id] = Stage(node_id, self._engine.disk.space(space))
+                stage.parts = dict.fromkeys(numbers)
+            case _:
+                raise ProtocolError("the chunks of a snapshot arrived out of order")
+
+
+def _chunks(stages: list[tuple[bytes, Stage, list[int]]], is_local: bool) -> Iterator[bytes]:
+    for stage_id, stage, numbers in stages:
+        if is_local and stage.space is not None:
+            yield pack([_SAVED, stage_id, stage.node_id, stage.space.number, numbers])
+        else:
+            yield from (pack([_SENT, stage_id, stage.node_id, number, stage.part(number)]) for number in numbers)
+
+
+def discarded_conflict() -> ConflictError:
+    """The error of a commit whose stage is gone or incomplete."""
+    return ConflictError("rows that were sent ahead of this commit were discarded", hint="Run the transaction again.")

@@ -1,0 +1,210 @@
+"""Transactions that travel in parts (R17), on real nodes."""
+
+import itertools
+import shutil
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from functools import partial
+
+import pytest
+
+from exdbsql.cluster.host.keep_alive import KeepAlive
+from exdbsql.cluster.host.node import ClusterNode
+from exdbsql.cluster.replica.replica import ReplicaConfig
+from exdbsql.engine.durability import checkpoints
+from exdbsql.engine.placement import settings
+from exdbsql.replication import replicator, stage_sender, staged_rows
+from exdbsql.replication.state_machine import transaction_command
+from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.errors import Error
+from waiting import DEADLINE_S, eventually
+
+from ..real_nodes import nodes
+
+ROWS = 1500
+SERIES = f"SELECT i, 'name ' || i FROM generate_series(1, {ROWS}) AS i"
+LOAD = f"INSERT INTO t {SERIES}"
+
+
+@pytest.fixture
+def made(tmp_path, monkeypatch):
+    monkeypatch.setattr(staged_rows, "PART_BYTES", 1)
+    monkeypatch.setattr("exdbsql.cluster.host.runtime.ReplicaConfig", partial(ReplicaConfig, compact_entries=8))
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=10_000))
+    with nodes(tmp_path, ranks=(1, 1, 1), is_disk=True) as made:
+        for database in made.databases.values():
+            database.engine.is_debug = False
+        yield made
+
+
+def everywhere(made, query):
+    results = made.on_all(
+        lambda con: con.execute("SET read_consistency = linearizable") and con.execute(query).fetchone()
+    )
+    (result,) = set(results.values())
+    return result
+
+
+def count(made, table="t"):
+    return everywhere(made, f"SELECT count(*), table_digest('{table}') FROM {table}")[0]
+
+
+def stage_counts(made):
+    return {len(database.replication.log.stages.by_id) for database in made.databases.values()}
+
+
+@contextmanager
+def paused_load(made, monkeypatch, con, text=LOAD):
+    """Run a load until its stage is open. It continues after the block."""
+    resume, parts = threading.Event(), staged_rows.OutgoingRows.parts
+
+    def pausing(rows):
+        rest = parts(rows)
+        yield from itertools.islice(rest, 2)
+        while not resume.wait(0.005):
+            give_way()
+        yield from rest
+
+    monkeypatch.setattr(staged_rows.OutgoingRows, "parts", pausing)
+    with ThreadPoolExecutor() as threads:
+        try:
+            load = threads.submit(con.execute, text)
+            eventually(lambda: stage_counts(made) == {1})
+            yield load
+        finally:
+            resume.set()
+
+
+def test_ddl_and_several_tables_commit_as_one(made):
+    con = made.connect(1)
+    for text in (
+        "BEGIN",
+        "CREATE TABLE child (id integer REFERENCES t, name text)",
+        "CREATE UNIQUE INDEX ON child (upper(name))",
+        LOAD,
+        f"INSERT INTO child {SERIES}",
+        "INSERT INTO l VALUES (1)",
+        "COMMIT",
+    ):
+        con.execute(text)
+    assert count(made) == count(made, "child") == ROWS
+    assert everywhere(made, "SELECT id FROM child WHERE upper(name) = 'NAME 7'") == (7,)
+    assert con.execute("SELECT * FROM l").fetchall() == [(1,)]
+    assert {database.engine.stats()["certification_keys"] for database in made.databases.values()} == {0}
+    for text in ("BEGIN", "TRUNCATE t, child", f"{LOAD} WHERE i > 10", "COMMIT", "UPDATE t SET id = -id"):
+        con.execute(text)
+    assert everywhere(made, "SELECT count(*), max(id) FROM t") == (ROWS - 10, -11)
+    assert stage_counts(made) == {0}
+
+
+def test_only_real_conflicts_abort_the_commits_in_flight_beside_a_load(made, monkeypatch):
+    made.connect(0).execute("INSERT INTO t VALUES (7, 'old')")
+    assert count(made) == 1
+    engine, commands = made.databases[1].engine, []
+    with paused_load(made, monkeypatch, made.connect(0), f"{LOAD} WHERE i NOT IN (7, 8)") as load:
+        for key in (7, 8, 9):
+            transaction = engine.begin()
+            transaction.write(engine.table("t"), {key: (key, "short")})
+            commands.append(transaction_command(bytes(16), engine.prepare_commit(transaction)))
+    load.result()
+    updated, inserted, duplicate = map(made.node(1).submit, commands)
+    assert (updated, inserted, duplicate.sqlstate) == (None, None, "40001")
+    assert count(made) == ROWS
+
+
+def test_a_cancelled_commit_is_discarded(made, monkeypatch):
+    con, other = made.connect(0), made.connect(0)
+    with paused_load(made, monkeypatch, con) as load:
+        made.connect(1).execute("INSERT INTO t VALUES (0, 'beside')")
+        ((pid, phase),) = other.execute("SELECT pid, phase FROM exdb_ddl_progress()")
+        assert phase == "sending rows"
+        other.execute(f"SELECT pg_cancel_backend({pid})")
+        assert load.exception(DEADLINE_S).sqlstate == "57014"
+    eventually(lambda: stage_counts(made) == {0})
+    assert count(made) == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_wiped", [False, True])
+def test_parts_survive_the_loss_of_the_leader(made, monkeypatch, is_wiped):
+    lost = made.node(0).status().leader
+    con, other = made.connect((lost + 1) % 3), made.connect((lost + 2) % 3)
+    con.execute("SET row_locks = optimistic")
+    with paused_load(made, monkeypatch, con) as load:
+        for number in range(20):
+            other.execute(f"INSERT INTO t VALUES ({-number}, 'beside')")
+        before = set((made.folder / str(lost)).rglob("*.checkpoint"))
+        with monkeypatch.context() as patch:
+            patch.setattr(checkpoints.Checkpoints, "is_due", property(lambda one: not one.is_under_way))
+            eventually(lambda: not any(path.exists() for path in before))
+        made.crash(lost)
+        if is_wiped:
+            shutil.rmtree(made.folder / str(lost))
+        made.start(lost)
+        made.ready()
+        assert before and stage_counts(made) == {1}
+    load.result()
+    assert count(made) == ROWS + 20
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("returns", [False, True])
+def test_the_stage_of_a_dead_origin_is_discarded(made, monkeypatch, returns):
+    made.databases[0].replication._stages.shorten(b"token", b"never applied")
+    eventually(lambda: stage_counts(made) == {1})
+    made.crash(0)
+    if returns:
+        made.start(0)
+    else:
+        monkeypatch.setattr(stage_sender, "ABANDONED_S", 0)
+    eventually(lambda: stage_counts(made) == {0})
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("stalls_leader", [True, False])
+def test_a_long_apply_keeps_the_leader_and_the_locks(made, monkeypatch, stalls_leader):
+    leader, holders = made.node(0).status().leader, [made.connect(one) for one in range(3)]
+    for number, holder in enumerate(holders):
+        holder.execute(f"SELECT pg_advisory_lock({number})")
+    terms, resume, pulse = set(), threading.Event(), KeepAlive.pulse
+
+    def counting(keep_alive):
+        pulse(keep_alive)
+        if keep_alive._pulses:
+            terms.add(keep_alive._core.term)
+        if keep_alive._pulses > 25:  # two election timeouts
+            terms.update(made.node(one).status().term for one in range(3))
+            resume.set()
+
+    for node_id, database in made.databases.items():
+        if (node_id == leader) is stalls_leader:
+            strand, apply = made.node(node_id)._machine.strand, database.engine.apply_write_set
+            strand.pulse = partial(counting, strand.pulse.__self__)
+            database.engine.apply_write_set = lambda *given, apply=apply: resume.wait(DEADLINE_S) and apply(*given)
+    holders[leader].execute(LOAD)
+    assert count(made) == ROWS
+    assert len(terms) == 1
+    for number, holder in enumerate(holders):
+        assert holder.execute(f"SELECT pg_advisory_unlock({number})").fetchone() == (True,)
+
+
+def test_a_cluster_in_memory_commits_more_than_one_entry_holds(tmp_path, monkeypatch):
+    monkeypatch.setattr("exdbsql.cluster.host.node.COMMAND_LIMIT", 5000)
+    monkeypatch.setattr(replicator, "ENTRY_BYTES", 2000)
+    monkeypatch.setattr(stage_sender, "PART_BYTES", 1000)
+    with nodes(tmp_path) as made:
+        made.connect(0).execute(LOAD)
+        assert count(made) == ROWS
+
+
+def test_the_limit_stays_below_feature_level_3(made, monkeypatch):
+    monkeypatch.setattr(replicator, "STAGED_COMMITS", 99)
+    monkeypatch.setattr(ClusterNode, "send_ahead", None)
+    con = made.connect(0)
+    with monkeypatch.context() as patch, pytest.raises(Error, match="larger than the limit") as caught:
+        patch.setattr(replicator, "COMMAND_LIMIT", 5000)
+        con.execute(LOAD)
+    assert caught.value.sqlstate == "54000"
+    con.execute(LOAD)
+    assert count(made) == ROWS

@@ -1,0 +1,172 @@
+"""Staged commits (R17) and a tiny certification history (R3), on nodes that place their tables differently.
+
+The checks are those of `EngineMachine`. Besides, names are unique in any case, each pet has its owner, and a load is whole.
+"""
+
+import pytest
+
+from exdbsim.engine_machine import SCHEMA, EngineMachine
+from exdbsim.runs import first_failure, run_seed
+from exdbsql.cluster.features import STAGED_COMMITS
+from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.txn import history_summary
+from exdbsql.engine.txn.large.spilling import spill_table
+from exdbsql.replication import staged_rows
+from exdbsql.replication.stage_sender import slices_of
+from exdbsql.replication.stages import DISCARD, JOIN, PART, STAGING, staging_command
+from exdbsql.replication.state_machine import staged_command
+from exdbsql.schema.errors import Error
+from logged_ddl import execute_ddl
+
+LOAD = 5
+
+
+class SummaryMachine(EngineMachine):
+    schema = SCHEMA + (
+        "CREATE TABLE person (id int PRIMARY KEY, name text); CREATE UNIQUE INDEX ON person (lower(name));"
+        "CREATE TABLE pet (id int PRIMARY KEY, owner int REFERENCES person);"
+    )
+    ddl_share = 0
+
+    def __init__(self, node_id):
+        super().__init__(node_id)
+        self.use_level(0)
+
+    def use_level(self, level):
+        super().use_level(STAGED_COMMITS)
+
+    def _works(self):
+        return self._transfer, self._transfer, self._claim, self._go_off_duty, self._name, self._name, self._load
+
+    def _name(self, transaction, rng):
+        name = rng.choice("aAbB")
+        if not (found := self._rows(transaction, f"SELECT id FROM person WHERE lower(name) = lower('{name}')")):
+            self._run(transaction, f"INSERT INTO person VALUES ({rng.getrandbits(30)}, '{name}')")
+        elif rng.random() < 0.3:
+            self._run(transaction, f"INSERT INTO pet VALUES ({rng.getrandbits(30)}, {found[0][0]})")
+        else:
+            self._run(transaction, f"DELETE FROM pet WHERE owner = {found[0][0]}")
+            self._run(transaction, f"DELETE FROM person WHERE id = {found[0][0]}")
+
+    def _load(self, transaction, rng):
+        if "loaded" not in transaction.dictionary.tables or rng.random() < 0.3:
+            execute_ddl(transaction, "DROP TABLE IF EXISTS loaded")
+            execute_ddl(transaction, "CREATE TABLE loaded (id int PRIMARY KEY)")
+        self._run(transaction, f"INSERT INTO loaded SELECT {rng.randrange(30)} + i FROM generate_series(1, {LOAD}) i")
+
+    def _look(self):
+        super()._look()
+        people, pets = (dict(self.engine.table(name).rows_at().values()) for name in ("person", "pet"))
+        assert len({name.lower() for name in people.values()}) == len(people), "a name is taken twice"
+        assert set(pets.values()) <= people.keys(), "a pet has no owner"
+        assert "loaded" not in self.engine.tables or self.engine.table("loaded").count() % LOAD == 0, "a partial load"
+
+
+class StagingMachine(SummaryMachine):
+    """Node 0 has its tables on disk, node 2 has no disk, and node 1 moves a table with its first staged commit.
+
+    No origin waits for its parts, so the last entry may also overtake them.
+    """
+
+    def __init__(self, node_id):
+        super().__init__(node_id)
+        self.staged_commits = 0
+        self._unsent, self._rng = [], None
+        placement = self.engine.placement
+        placement.settings = StorageSettings("memory" if node_id == 2 else "disk")
+        if node_id == 0:
+            placement.place(self.engine.tables.values())
+
+    def command(self, rng):
+        self._rng = rng
+        if self._unsent:
+            return self._unsent.pop(0)
+        if (stages := list(self.replication.log.stages.by_id)) and rng.random() < 0.05:
+            return staging_command(DISCARD, rng.choice(stages))
+        return super().command(rng)
+
+    def _commit(self, transaction):
+        stage_id, token = self._rng.randbytes(16), bytes(8) + self._rng.randbytes(8)
+        if self.node_id != 2 and self._rng.random() < 0.6:
+            for store in list(transaction.by_table):
+                spill_table(transaction, store)
+            rows = staged_rows.OutgoingRows(transaction)
+            parts = list(rows.parts())
+            rows.stage = stage_id, len(parts)
+            try:
+                prepared = self.replication._prepared[token] = self.engine.prepare_commit(transaction)
+            except Error:
+                return None
+            self.replication.log.own_stages[stage_id] = token
+            last = staged_command(token, prepared, None, rows)
+        elif (last := super()._commit(transaction)) is None or self._rng.random() < 0.85:
+            return last
+        else:
+            parts = list(slices_of(last))
+            last = staging_command(JOIN, stage_id, len(parts))
+        first, *rest = [staging_command(PART, stage_id, *part) for part in enumerate(parts)]
+        self._rng.shuffle(rest)
+        self._unsent = [*rest[self._rng.random() < 0.1 :], last]
+        return first
+
+    def _is_transaction(self, command):
+        self.staged_commits += command[2:8] == b"staged"
+        return command[:1] != STAGING or command[3:7] == JOIN.encode()
+
+
+@pytest.fixture
+def tiny_history(monkeypatch):
+    monkeypatch.setattr(history_summary, "PERIOD_BYTES", 500)
+    monkeypatch.setattr(history_summary, "KEPT_BYTES", 1500)
+    monkeypatch.setattr(history_summary, "KEPT_PERIODS", 1)
+
+
+SEEDS = [
+    pytest.param(range(1), id="one"),
+    pytest.param(range(1, 3), marks=pytest.mark.slow, id="few"),
+    pytest.param(range(3, 40), marks=[pytest.mark.soak, pytest.mark.timeout(900)], id="many"),
+]
+
+
+@pytest.mark.usefixtures("tiny_history")
+@pytest.mark.parametrize("seeds", SEEDS)
+def test_a_summary_hides_no_conflict(seeds):
+    worlds = (run_seed(seed, machine=SummaryMachine, disks=seed % 2 == 1) for seed in seeds)
+    assert sum(node.machine.engine.certification.summary.horizon for world in worlds for node in world.nodes if node.up)
+
+
+@pytest.mark.parametrize("seeds", SEEDS)
+def test_staged_commits_are_atomic_and_certified(seeds):
+    worlds = (run_seed(seed, machine=StagingMachine, ranks=(1, 1, 1), disks=seed % 2 == 1) for seed in seeds)
+    assert sum(node.machine.staged_commits for world in worlds for node in world.nodes if node.up)
+
+
+@pytest.mark.soak
+@pytest.mark.usefixtures("tiny_history")
+@pytest.mark.parametrize(
+    ("target", "broken"),
+    [
+        ("certification.CertificationHistory.unlisted_since", lambda *_: []),
+        ("history_summary.HistorySummary.from_wire", lambda _: history_summary.HistorySummary()),
+        ("claims.Claims.summarize", lambda *_: None),
+    ],
+)
+def test_a_broken_summary_is_found(monkeypatch, target, broken):
+    monkeypatch.setattr(f"exdbsql.engine.txn.{target}", broken)
+    assert first_failure(range(40), lambda replica: None, SummaryMachine) is not None
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("target", "broken"),
+    [
+        ("replication.stages.Stages.chunks", lambda *_, is_local: iter(())),
+        ("replication.stages.Stages.take", lambda stages, stage_id, count: stages.by_id.pop(stage_id, None)),
+        ("replication.staged_rows._claims_in", lambda *_: ()),
+        ("engine.txn.history_summary.HistorySummary.add_range", lambda *_: None),
+        ("engine.txn.claims.Claims.note_new_keys", lambda *_: None),
+    ],
+)
+def test_a_broken_stage_is_found(monkeypatch, target, broken):
+    monkeypatch.setattr(f"exdbsql.{target}", broken)
+    assert first_failure(range(40), lambda replica: None, StagingMachine, ranks=(1, 1, 1)) is not None
