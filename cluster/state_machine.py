@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from exdbsql.cluster.core.spool import Spool
-from exdbsql.schema.base.shipment import Progress, TableShipment
+from exdbsql.schema.base.shipment import Progress, ScratchMap, TableShipment
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.model.difference import Sides
 
@@ -140,6 +140,10 @@ class ExchangeStore(Protocol):
 
     def read_changes(self, wanted: Mapping[str, Vector]) -> Generator[TableShipment | None, None, None]:
         """Yield the changes that each table's vector does not cover, from one snapshot. None means: ask again later."""
+        ...
+
+    def map_on_disk(self, table: str, cost: int) -> ScratchMap | None:
+        """Return an empty map on disk, or None if a shipment of `cost` narrow rows for this table stays in memory."""
         ...
 
     def progress(self, operation: str) -> Progress | None:

@@ -449,7 +449,13 @@ class ExchangeCoordinator:
             # Else this is the rest of what was lost, or for a gather of this node that has ended: neither may be taken for a scatter.
             if len(self._incoming) >= MANY and (sender, name) not in self._incoming:
                 raise ProtocolError("too many exchanges at once")
-            self._incoming.setdefault((sender, name), frames.ShipmentReader()).take(fields)
+            try:
+                self._incoming.setdefault((sender, name), frames.ShipmentReader(self._store.map_on_disk)).take(fields)
+            except ProtocolError:
+                raise
+            except Error as error:  # the spool cannot be written
+                self._cancelled(sender, name, ())
+                self._tell_failure(sender, name, error)
 
     def _prepare(self, sender: int, name: str, fields: Sequence[Any]) -> None:
         operation = self._own.get(name)

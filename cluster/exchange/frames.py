@@ -23,16 +23,20 @@ A SHIPMENT with changes ends with true, and has them by column: keys, rows, orig
 and counters (only the first if they are consecutive).
 """
 
+import io
 import struct
 from collections import deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Any, Final
+
+import msgpack
 
 from exdbsql.cluster.transport.frames import EXCHANGE
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema import errors
 from exdbsql.schema.base.gc_untracking import untrack_nested
-from exdbsql.schema.base.shipment import ChangeColumns, Phase, Progress, TableShipment, columns_of
+from exdbsql.schema.base.shipment import ChangeColumns, Phase, Progress, ScratchMap, TableShipment, columns_of
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack_rows, unpack_rows
@@ -198,47 +202,82 @@ def _on_node(error: errors.Error, node_id: int) -> errors.Error:
 
 
 class ShipmentReader:
-    """Decodes the SHIPMENT frames of one source as they arrive, and holds the pieces until they are merged.
+    """Holds the SHIPMENT frames of one source until they are merged.
+
+    It decodes them as they arrive. Once `map_on_disk` (see ``ExchangeStore``) gives a map for a table, its further frames
+    are spooled there undecoded.
 
     Attributes:
         count: how many changes have come.
+        cost: their size in narrow rows.
         vectors: the source's vector of each table.
     """
 
-    def __init__(self) -> None:
-        self.count = 0
+    def __init__(self, map_on_disk: Callable[[str, int], ScratchMap | None]) -> None:
+        self.count = self.cost = 0
         self.vectors: dict[str, dict[int, int]] = {}
         self._pieces: dict[str, deque[ChangeColumns]] = {}
         self._forms: dict[str, str] = {}
+        self._map_on_disk = map_on_disk
+        self._spools: dict[str, tuple[ScratchMap, int]] = {}  # frames by number, and how many
 
     def take(self, fields: Sequence[Any]) -> None:
-        """One SHIPMENT frame's fields after the operation. Raises ProtocolError."""
+        """One SHIPMENT frame's fields after the operation. Raises ProtocolError, or OperationalError from the disk."""
         by_column = len(fields) == 6 and fields[5] is True
         if not (len(fields) == 5 or by_column) or type(fields[2]) is not bytes:
             raise ProtocolError("a shipment is malformed")
         table, vector, form = text(fields[0]), vector_from_wire(fields[1]), text(fields[4])
-        changes = _changes(fields[2], by_column)
-        untrack_nested(changes.keys)  # a million UUID or jsonb values would cause long collections
-        untrack_nested(changes.rows)
-        self.count += len(changes)
+        packed, pieces = fields[2], self._pieces.setdefault(table, deque())
+        spool, number = self._spools.get(table) or (self._map_on_disk(table, self.cost) if pieces else None, 0)
+        if spool is None or not by_column:
+            pieces.append(_changes(packed, by_column))
+            count = len(pieces[-1])
+        else:
+            count = _count_changes(packed)
+            spool.update([(number, packed)])
+            self._spools[table] = spool, number + 1
+        self.count += count
+        self.cost += count + len(packed) // BYTES_PER_ROW
         self.vectors[table], self._forms[table] = vector, form
-        self._pieces.setdefault(table, deque()).append(changes)
 
     def shipments(self) -> Iterator[TableShipment]:
         """Yield and release the pieces, table by table."""
         for table, pieces in self._pieces.items():
-            while pieces:
-                changes = pieces.popleft()
-                yield TableShipment(table, self.vectors[table], changes, self._forms[table], bool(pieces))
+            left = len(pieces) + (self._spools[table][1] if table in self._spools else 0)
+            for changes in chain(_drained(pieces), self._spooled(table)):
+                left -= 1
+                yield TableShipment(table, self.vectors[table], changes, self._forms[table], left > 0)
+            self._spools.pop(table, None)
 
     def peek(self, table: str) -> Iterator[ChangeColumns]:
         """The pieces of one table, without releasing them."""
-        return iter(self._pieces[table])
+        return chain(self._pieces[table], self._spooled(table))
+
+    def _spooled(self, table: str) -> Iterator[ChangeColumns]:
+        if table in self._spools:
+            spool, count = self._spools[table]
+            yield from (_changes(spool.get(number, None), True) for number in range(count))
 
     def discard(self) -> Steps[None]:
         """Free the remaining pieces. Doing so in one call would hold the GIL for long."""
+        self._spools.clear()
         for piece in self.shipments():
             yield len(piece.changes)
+
+
+def _drained(pieces: deque[ChangeColumns]) -> Iterator[ChangeColumns]:
+    while pieces:
+        yield pieces.popleft()
+
+
+def _count_changes(packed: bytes) -> int:
+    """Read the length of the first column without decoding it."""
+    unpacker = msgpack.Unpacker(io.BytesIO(packed))
+    try:
+        unpacker.read_array_header()
+        return int(unpacker.read_array_header())
+    except (ValueError, msgpack.OutOfData) as problem:
+        raise ProtocolError("a shipment is malformed") from problem
 
 
 def _changes(packed: bytes, by_column: bool) -> ChangeColumns:
@@ -252,6 +291,8 @@ def _changes(packed: bytes, by_column: bool) -> ChangeColumns:
         raise ProtocolError("a change is malformed")
     if {len(origins), len(counters)} - {1, len(keys)} or set(map(type, origins + counters)) - {int}:
         raise ProtocolError("a change has no dot")
+    untrack_nested(keys)  # a million UUID or jsonb values would cause long collections
+    untrack_nested(rows)
     return ChangeColumns(
         keys,
         rows,

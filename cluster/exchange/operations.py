@@ -4,13 +4,14 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import replace
+from itertools import repeat
 from typing import Any, Protocol
 
 from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
 from exdbsql.cluster.transport.wire import Frame
-from exdbsql.schema.base.shipment import Phase, Progress, TableShipment
+from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap, TableShipment
 from exdbsql.schema.base.steps import BLOCKED, Steps
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, ProtocolError
 
@@ -314,7 +315,7 @@ class Gather(Operation):
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
         self._left = list(self.nodes)
-        self._reader = frames.ShipmentReader()
+        self._reader = frames.ShipmentReader(self._store.map_on_disk)
         self._shipped: list[tuple[int, frames.ShipmentReader]] = []
         self._announced = 0  # the rows that the current source will send, if they are many
         self._prepared = self._committed = False
@@ -330,7 +331,7 @@ class Gather(Operation):
                 vector = covered[table]
                 for origin, counter in theirs.items():
                     vector[origin] = max(vector.get(origin, 0), counter)
-        self._reader, self._announced = frames.ShipmentReader(), 0
+        self._reader, self._announced = frames.ShipmentReader(self._store.map_on_disk), 0
         self._send(self._left[0], frames.WANT, frames.vectors_to_wire(covered))
 
     def progress(self) -> Progress:
@@ -374,20 +375,21 @@ class Gather(Operation):
         self._committed = True
         self._run(self._commit(), is_cancellable=False)
 
-    def _later_changes(self) -> Steps[dict[tuple[int, str], dict[Any, None]]]:
+    def _later_changes(self) -> Steps[dict[tuple[int, str], ScratchMap]]:
         """By place of the source and table, the keys of each shipment that may supersede rows of an earlier one."""
-        found: dict[tuple[int, str], dict[Any, None]] = {}
+        found: dict[tuple[int, str], ScratchMap] = {}
         for place, (_, reader) in enumerate(self._shipped):
             for table, vector in reader.vectors.items():
                 shared = (_common(vector, earlier.vectors.get(table, {})) for _, earlier in self._shipped[:place])
                 if not all(_covers(self._vectors[table], one) for one in shared):
-                    keys = found[place, table] = {}
+                    on_disk = self._store.map_on_disk(table, reader.cost)
+                    found[place, table] = {} if on_disk is None else on_disk
                     for changes in reader.peek(table):
-                        keys.update(dict.fromkeys(changes.keys))
+                        found[place, table].update(zip(changes.keys, repeat(None)))
                         yield len(changes)
         return found
 
-    def _pieces(self, place: int, later: Mapping[tuple[int, str], Mapping[Any, None]]) -> Iterator[TableShipment]:
+    def _pieces(self, place: int, later: Mapping[tuple[int, str], ScratchMap]) -> Iterator[TableShipment]:
         """One source's pieces, without the rows that a later source has seen and changed since.
 
         The later source was not asked for what the earlier ones cover, so the other direction does not occur.

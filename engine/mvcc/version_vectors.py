@@ -7,7 +7,7 @@ changes are present.
 
 A log per origin maps the current counters to their keys, in blocks of consecutive counters. The changes that a vector
 does not cover are thus found and counted block by block. Readers share the blocks, and a writer copies a shared block
-before it changes it. An origin with no current dot has no log.
+before it changes it. An origin with no current dot has no log. :mod:`.disk.dots` holds the dots of a table on disk.
 
 A vector permanently retains every origin that changed the table. Measured cost per origin: 93 bytes of memory, and 16
 bytes in each frame with a vector (the target's reply and every thousand rows sent). With 10,000 origins, that is 0.9 MB
@@ -18,19 +18,22 @@ unknown one. A node that missed the pruning would restore deleted rows or report
 """
 
 from bisect import bisect_left
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import islice
 from operator import itemgetter
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, ClassVar, Final, TypeAlias
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.steps import Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
 
 Dot: TypeAlias = tuple[int, int]
 KeyDots: TypeAlias = list[tuple[Key, Dot]]
-StoreDots: TypeAlias = "tuple[TableStore, KeyDots]"
+StoreDots: TypeAlias = "tuple[TableStore, KeyDots | DotRun]"
 Block: TypeAlias = dict[int, Key]
 """Keys by counter."""
 
@@ -73,6 +76,18 @@ def merged(vector: Mapping[int, int], other: Mapping[int, int]) -> dict[int, int
     return result
 
 
+@dataclass(frozen=True, slots=True)
+class DotRun:
+    """The dots of a commit that is too large for a list: its writes are numbered in their order, from `first`.
+
+    The deletion of a key without a dot leaves its number unused, because that row came and went within the transaction.
+    """
+
+    origin: int
+    first: int
+    writes: Mapping[Key, Row | None]
+
+
 class Dots:
     """Dots, vector and tombstones of one table; changed and read under the commit lock.
 
@@ -80,15 +95,19 @@ class Dots:
         vector: the version vector.
         get: returns the dot of a row or tombstone, or None.
         floor: tombstones that this vector covers may be gone.
+        swept: no tombstone that this vector covers is left, so a sweep begins after it.
     """
 
-    __slots__ = ("_by_key", "_logs", "_shared", "floor", "get", "vector")
+    __slots__ = ("_by_key", "_logs", "_shared", "floor", "get", "swept", "vector")
+
+    is_on_disk: ClassVar[bool] = False
 
     def __init__(self) -> None:
         self.vector: dict[int, int] = {}
         self._by_key: dict[Key, Dot] = {}
         self.get: Callable[[Key], Dot | None] = self._by_key.get
         self.floor: dict[int, int] = {}
+        self.swept: dict[int, int] = {}
         self._logs: dict[int, dict[int, Block]] = {}
         self._shared: set[int] = set()  # the ids of the blocks that a reader may hold
 
@@ -96,9 +115,17 @@ class Dots:
         """The keys and dots of all rows and tombstones."""
         return self._by_key.items()
 
-    def record(self, made: KeyDots) -> None:
+    def get_many(self, keys: Sequence[Key]) -> list[Dot | None]:
+        """Return the result of `get` for each key."""
+        return list(map(self.get, keys))
+
+    def highest_row_id(self) -> int:
+        """Return the highest integer key of a table without a primary key, or 0."""
+        return max((key for key in self._by_key if type(key) is int), default=0)
+
+    def record(self, made: KeyDots | DotRun) -> None:
         """Record the new dots of changed rows, and advance the vector."""
-        if len(made) > BULK:
+        if isinstance(made, DotRun) or len(made) > BULK:
             self._record_many(made)
             return
         for key, dot in made:
@@ -106,10 +133,19 @@ class Dots:
             if dot[1] > self.vector.get(dot[0], 0):
                 self.vector[dot[0]] = dot[1]
 
-    def _record_many(self, made: KeyDots) -> None:
+    def _record_many(self, made: KeyDots | DotRun) -> None:
+        if isinstance(made, DotRun):
+            self._record_run(made)
+            return
         dots = list(map(itemgetter(1), made))
         self.assign(list(map(itemgetter(0), made)), dots)
         self.vector = merged(self.vector, dict(sorted(dots, key=_counter)))
+
+    def _record_run(self, run: DotRun) -> None:
+        numbered = enumerate(run.writes.items(), run.first)
+        made = ((key, (run.origin, counter)) for counter, (key, row) in numbered if row is not None or self.get(key))
+        while batch := list(islice(made, 1 << BLOCK_BITS)):
+            self._record_many(batch)
 
     def assign(self, keys: Sequence[Key], dots: Sequence[Dot]) -> None:
         """Set the dots of distinct keys without advancing the vector."""
@@ -167,13 +203,12 @@ class Dots:
         log = self._logs[origin]
         log[number] = dict(log[number].items())
 
-    def rebuild(self, made: KeyDots) -> None:
+    def rebuild(self, made: KeyDots | DotRun) -> None:
         """As `record`, where an earlier `record` of the same dots was interrupted."""
-        self._by_key.update(made)
         self._logs = {}
         for key, (origin, counter) in self._by_key.items():
             self._writable(origin, counter >> BLOCK_BITS)[counter] = key
-        self.vector = merged(self.vector, dict(sorted(dot for _, dot in made)))
+        self.record(made)
 
     def forget(self, keys: Iterable[Key]) -> None:
         """Remove the dots of rows without leaving tombstones."""
@@ -191,34 +226,48 @@ class Dots:
             found += [(origin, log[number]) for number in sorted(filter(first.__lt__, log))]
         return found
 
-    def blocks_unknown_to(self, vector: Mapping[int, int]) -> list[tuple[int, Block]]:
+    def blocks_unknown_to(self, vector: Mapping[int, int]) -> Iterator[tuple[int, Block]]:
         """The dots that `vector` does not cover, as (origin, block). Later changes do not affect the result."""
-        found = self._blocks_after(vector)
+        return self.blocks_between(vector, self.vector)
+
+    def blocks_between(self, low: Mapping[int, int], high: Mapping[int, int]) -> Iterator[tuple[int, Block]]:
+        """Like `blocks_unknown_to` for `low`, without the blocks that lie beyond `high`."""
+        found = [
+            (origin, block)
+            for origin, block in self._blocks_after(low)
+            if next(iter(block)) >> BLOCK_BITS <= high.get(origin, 0) >> BLOCK_BITS
+        ]
         self._shared.update(
             id(block) for origin, block in found if block is self._logs[origin][next(iter(block)) >> BLOCK_BITS]
         )
-        return found
+        return iter(found)
 
     def count_unknown_to(self, vector: Mapping[int, int]) -> int:
         """The number of rows and tombstones that `vector` does not cover."""
         return sum(len(block) for _, block in self._blocks_after(vector))
 
-    def unknown_to(self, vector: Mapping[int, int]) -> KeyDots:
-        """Keys whose last change `vector` does not cover, with their dots, by origin and counter."""
-        blocks = self._blocks_after(vector)
-        return [(block[counter], (origin, counter)) for origin, block in blocks for counter in sorted(block)]
+    def batches_unknown_to(self, vector: Mapping[int, int]) -> Iterator[KeyDots]:
+        """Like `blocks_unknown_to`, as keys with their dots, ordered by origin and counter."""
+        blocks = self.blocks_unknown_to(vector)
+        return ([(block[counter], (origin, counter)) for counter in sorted(block)] for origin, block in blocks)
 
-    def forget_tombstones(
-        self, newest: Callable[[Key], Row | None], known_to_all: Mapping[int, int], among: Iterable[Key] | None = None
-    ) -> int:
-        """Drop the tombstones that `known_to_all` covers, optionally only among some keys. Return their number."""
-        by_key = self._by_key
-        keys = by_key if among is None else among
-        gone = [key for key in keys if newest(key) is None and key in by_key and covers(known_to_all, by_key[key])]
-        for origin, counter in map(by_key.__getitem__, gone):
-            self.floor[origin] = max(self.floor.get(origin, 0), counter)
-        self.forget(gone)
-        return len(gone)
+    def forget_tombstones(self, has_row: Callable[[Key], bool], known_to_all: Mapping[int, int]) -> Steps[int]:
+        """Drop the tombstones that `known_to_all` covers, and return their number. Commits may run between steps."""
+        count = 0
+        for origin, block in self.blocks_between(self.swept, known_to_all):
+            known = known_to_all.get(origin, 0)
+            gone = {
+                counter: key
+                for counter, key in block.items()
+                if counter <= known and not has_row(key) and self.get(key) == (origin, counter)
+            }
+            if gone:
+                self.floor[origin] = max(self.floor.get(origin, 0), *gone)
+                self.forget(gone.values())
+            count += len(gone)
+            yield len(block)
+        self.swept = merged(self.swept, known_to_all)
+        return count
 
 
 def new_dots(origin: int, changes: "Iterable[tuple[TableStore, Mapping[Key, Row | None]]]") -> "list[StoreDots]":

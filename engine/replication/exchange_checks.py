@@ -8,58 +8,58 @@ visible, but commit validation, which reads the newest rows, no longer finds the
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
-from itertools import filterfalse, repeat
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from itertools import repeat
 
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.replication.pieces import pieces
-from exdbsql.engine.replication.prepared_exchange import PreparedExchange
+from exdbsql.engine.replication.pieces import pieces, read_slices
+from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
-from exdbsql.schema.base.shipment import Phase, Progress
+from exdbsql.engine.txn.reads import NEWEST_READS
+from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap
 from exdbsql.schema.base.steps import Steps
-
-Writes = Mapping[Key, Row | None]
 
 
 def check_constraints(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]:
     """Raise IntegrityError for a violation, or ConflictError for something that another commit has reserved."""
-    written = {store: writes for store, writes in pending.changes() if writes}
+    written = {one.store: one for one in pending.live() if one.writes}
     references = dict.fromkeys(
         one for store in written for one in (*links.outgoing.get(store, ()), *links.incoming.get(store, ()))
     )
     related = [store for one in references for store in (one.child, one.parent)]
     pending.watch(related)
-    total = sum(len(writes) * (len(store.checked_indexes) + related.count(store)) for store, writes in written.items())
+    total = sum(len(one.writes) * (len(store.checked_indexes) + related.count(store)) for store, one in written.items())
     pending.progress = Progress(Phase.CHECKING, 0, total)
-    for store, writes in written.items():
+    for store, incoming in written.items():
         for index in store.checked_indexes:
-            yield from _check_index(pending, index, writes)
+            yield from _check_index(pending, index, incoming)
     for one in references:
-        yield from _check_reference(pending, one, written.get(one.child, {}), written.get(one.parent, {}))
+        children, parents = (written.get(store) or Incoming(store) for store in (one.child, one.parent))
+        yield from _check_reference(pending, one, children, parents)
     yield from reserve_replaced(pending, links)
 
 
-def _check_index(pending: PreparedExchange, index: Index, writes: Writes) -> Steps[None]:
-    store = index.store
-    for rows in pieces(writes.values()):
+def _check_index(pending: PreparedExchange, index: Index, incoming: Incoming) -> Steps[None]:
+    store, writes = index.store, incoming.writes
+    for _, rows in incoming.batches():
         values = list(map(index.verify, filter(None, rows)))
         if index.unique:
             reserved = pending.reservations_in(store)
+            wanted = [(index.name, value) for value in values if not index.is_null(value)]
+            may_exist = store.may_contain(index, [value for _, value in wanted])
             claims: dict[tuple[str, Value], None] = {}
-            for claim in zip(repeat(index.name), values):
+            for claim, holder in zip(wanted, reserved.value_holders(wanted), strict=True):
                 value = claim[1]
-                if index.is_null(value):
-                    continue
-                holder = reserved.values.get(claim)
                 if holder is not None and holder is not pending:
                     raise constraints.pending_conflict(store, constraints.index_value_text(index, value))
                 if (
                     holder is pending
                     or claim in claims
-                    or not all(map(writes.__contains__, store.lookup(index, (value,))))
+                    or (may_exist and not all(map(writes.__contains__, store.lookup(index, (value,)))))
                 ):
                     raise constraints.unique_violation(store, index, value)
                 claims[claim] = None
@@ -67,41 +67,54 @@ def _check_index(pending: PreparedExchange, index: Index, writes: Writes) -> Ste
         yield pending.advance(len(rows))
 
 
-def _check_reference(pending: PreparedExchange, reference: Reference, children: Writes, parents: Writes) -> Steps[None]:
+def _check_reference(
+    pending: PreparedExchange, reference: Reference, children: Incoming, parents: Incoming
+) -> Steps[None]:
     """Apply the two rules of :mod:`exdbsql.engine.txn.foreign_key_checks`."""
-    child, parent, read = reference.child, reference.parent, reference.child_value
-    made: dict[Value, None] = {}
-    for keys in pieces(parents):
-        for key in filter(parent.reserved.relied.__contains__, keys):
+    parent = reference.parent
+    made, gone = pending.new_map(), pending.new_map()
+    for keys, rows in parents.batches():
+        for key in keys if parent.reserved.has_other_holder(pending) else ():
             if parent.reserved.is_relied_on(key, pending):
                 raise constraints.pending_conflict(parent, constraints.key_text(parent, key))
-        made.update(dict.fromkeys(map(reference.parent_value, _rows(parents.get, keys))))
+        made.update(zip(map(reference.parent_value, filter(None, rows)), repeat(None)))
         yield pending.advance(len(keys))
-    gone: dict[Value, None] = {}
-    for keys in pieces(parents):
-        values = map(reference.parent_value, _rows(parent.newest, keys))
+    for count, replaced in _replaced(parents):
+        values = map(reference.parent_value, replaced)
         gone.update((value, None) for value in values if value not in made and not reference.is_null(value))
-        yield len(keys)
-    # Under NOT VALID, rows without a parent may exist, but their number must not grow.
-    tolerated: Counter[Value] = Counter()
-    for keys in pieces(() if reference.key.is_valid else children):
-        tolerated.update(map(read, _rows(child.newest, keys)))
-        yield len(keys)
-    for keys in pieces(children):
+        yield count
+    yield from _check_parents_exist(pending, reference, children, parents, made, gone)
+    if gone:
+        yield from _check_unreferenced(reference, children, parents, gone)
+
+
+def _check_parents_exist(
+    pending: PreparedExchange,
+    reference: Reference,
+    children: Incoming,
+    parents: Incoming,
+    made: ScratchMap,
+    gone: ScratchMap,
+) -> Steps[None]:
+    """Under NOT VALID, rows without a parent may exist, but their number must not grow."""
+    read, changed, tolerated = reference.child_value, parents.writes, pending.new_map()
+    for count, replaced in () if reference.key.is_valid else _replaced(children):
+        counts = Counter(map(read, replaced))
+        tolerated.update([(value, tolerated.get(value, 0) + more) for value, more in counts.items()])
+        yield count
+    for _, rows in children.batches():
         relied = []
-        for value, count in Counter(map(read, _rows(children.get, keys))).items():
+        for value, count in Counter(map(read, filter(None, rows))).items():
             if value in made or reference.is_null(value):
                 continue
-            found = [key for key in reference.parent_keys(value) if key not in parents]
+            found = [key for key in reference.parent_keys(value) if key not in changed]
             if not found:
-                tolerated[value] -= count
-                if value in gone or tolerated[value] < 0:
+                if value in gone or (left := tolerated.get(value, 0) - count) < 0:
                     raise reference.missing_parent(value)
+                tolerated.update([(value, left)])
             relied += found
-        _rely(pending, parent, relied)
-        yield pending.advance(len(keys))
-    if gone:
-        yield from _check_unreferenced(reference, children, gone)
+        _rely(pending, reference.parent, relied)
+        yield pending.advance(len(rows))
 
 
 def _rely(pending: PreparedExchange, parent: TableStore, keys: list[Key]) -> None:
@@ -111,39 +124,52 @@ def _rely(pending: PreparedExchange, parent: TableStore, keys: list[Key]) -> Non
     pending.reservations_in(parent).rely_on_all(pending, keys)
 
 
-def _check_unreferenced(reference: Reference, children: Writes, gone: Mapping[Value, None]) -> Steps[None]:
+def _check_unreferenced(reference: Reference, children: Incoming, parents: Incoming, gone: ScratchMap) -> Steps[None]:
     """No new row can reference a value in `gone`, because its parent row is reserved."""
+    child, read, changed = reference.child, reference.child_value, children.writes
     if reference.children is not None or reference.by_prefix is not None:
-        for value in gone:
-            found = list(reference.newest_children({value: None}))
-            if any(key not in children for _, key in found):
-                raise reference.remaining_child(value)
-            yield 1 + len(found)
+        for count, replaced in _replaced(parents):
+            for value in list(filter(gone.__contains__, map(reference.parent_value, replaced))):
+                cost = 1
+                for _, key in reference.newest_children({value: None}):
+                    if key not in changed:
+                        raise reference.remaining_child(value)
+                    cost += 1
+                yield cost
+            yield count
         return
-    for keys in pieces(list(reference.child.rows_at())):
-        for value in map(
-            reference.child_value, _rows(reference.child.newest, filterfalse(children.__contains__, keys))
-        ):
+    for items in pieces((key, read(row)) for key, row in child.rows_at().items()):
+        suspects = [key for key, value in items if value in gone and key not in changed]
+        for value in map(read, _newest(child, suspects)):
             if value in gone:
                 raise reference.remaining_child(value)
-        yield len(keys)
+        yield len(items)
 
 
 def reserve_replaced(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]:
     """Reserve the unique values and the parents of the rows that a large exchange replaces."""
-    for store, writes in pending.changes() if pending.is_large else ():
+    for incoming in pending.live() if pending.is_large else ():
+        store = incoming.store
         references = links.outgoing.get(store, ())
-        for keys in pieces(writes if store.count() and (references or store.unique_indexes) else ()):
-            rows = _rows(store.newest, keys)
+        for count, rows in _replaced(incoming) if references or store.unique_indexes else ():
             reserved = pending.reservations_in(store)
             claims = constraints.claimed_values(store, rows)
-            reserved.take(pending, (), [claim for claim in claims if claim not in reserved.values])
+            holders = zip(claims, reserved.value_holders(claims), strict=True)
+            reserved.take(pending, (), [claim for claim, holder in holders if holder is None])
             for one in references:
                 values = [value for value in set(map(one.child_value, rows)) if not one.is_null(value)]
                 parents = [key for value in values for key in one.parent_keys(value)]
                 pending.reservations_in(one.parent).rely_on_all(pending, parents)
-            yield len(keys)
+            yield count
 
 
-def _rows(get: Callable[[Key], Row | None], keys: Iterable[Key]) -> list[Row]:
-    return list(filter(None, map(get, keys)))
+def _replaced(incoming: Incoming) -> Iterator[tuple[int, Sequence[Row]]]:
+    """Yield batches of the committed rows that have incoming changes, each after the number of keys that were read."""
+    store = incoming.store
+    for keys in pieces(incoming.writes if store.count() else ()):
+        for _, rows in read_slices(keys, partial(NEWEST_READS.get_each, store), is_on_disk=store.is_on_disk):
+            yield len(rows), list(filter(None, rows))
+
+
+def _newest(store: TableStore, keys: Iterable[Key]) -> Iterator[Row]:
+    return filter(None, map(store.newest, keys))

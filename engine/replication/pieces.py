@@ -1,10 +1,10 @@
 """The size of the pieces in which an exchange reads, checks, logs and installs rows."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, TypeVar
 
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.steps import BYTES_PER_ROW
 from exdbsql.schema.types.codec import pack
 
@@ -12,6 +12,12 @@ T = TypeVar("T")
 
 PIECE_ROWS: Final = 1000
 _SAMPLE_EVERY: Final = 61
+_READ_AT_ONCE: Final = 40
+
+
+def piece_rows() -> int:
+    """Return the number of narrow rows in a piece."""
+    return PIECE_ROWS
 
 
 def pieces(items: Iterable[T], scale: int = 1) -> Iterator[list[T]]:
@@ -31,6 +37,23 @@ def slices(rows: Sequence[Row | None]) -> list[slice]:
     """Split a non-empty piece further if its rows are wide."""
     step = max(1, PIECE_ROWS * len(rows) // cost_of(rows))
     return [slice(start, start + step) for start in range(0, len(rows), step)]
+
+
+def read_slices(
+    keys: list[Key], read: Callable[[list[Key]], list[Row | None]], *, is_on_disk: bool
+) -> Iterator[tuple[slice, list[Row | None]]]:
+    """Yield the rows of a piece's keys in `slices`. Rows on disk are read a few at a time, because they may be wide."""
+    start = 0
+    while start < len(keys):
+        rows, room = ([] if is_on_disk else read(keys)), PIECE_ROWS * BYTES_PER_ROW
+        while room > 0 and (at := start + len(rows)) < len(keys):
+            some = read(keys[at : at + _READ_AT_ONCE])
+            rows += some
+            room -= len(pack(some))
+        for part in slices(rows):
+            some = rows[part]
+            yield slice(start, start + len(some)), some
+            start += len(some)
 
 
 def exceeds_one_step(cost: int) -> bool:

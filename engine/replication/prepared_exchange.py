@@ -1,27 +1,38 @@
 """The pending changes of a prepared exchange.
 
 A durable database logs them in the `to_wire` format, because the outcome may arrive after a restart. The rows of a
-large exchange precede that record in pieces (`staged_pieces`).
+large exchange precede that record in pieces (`staged_pieces`). Many rows for a table on disk are themselves on disk.
 """
 
 import itertools
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from operator import itemgetter
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.spilled_map import SpilledMap
+from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, KeyDots
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.replication.pieces import exceeds_one_step, pieces, slices
+from exdbsql.engine.replication.pieces import exceeds_one_step, piece_rows, pieces, slices
+from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
 from exdbsql.engine.txn.commits import Changes
-from exdbsql.engine.txn.rebuilds import RowChange, loses_key, moved_writes, row_id_of_key
+from exdbsql.engine.txn.rebuilds import RowChange, loses_key, moved_writes
 from exdbsql.engine.txn.write_set import key_from_wire, rows_by_key
-from exdbsql.schema.base.shipment import Phase, Progress
+from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap
+from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
+
+if TYPE_CHECKING:
+    from exdbsql.engine.placement.placement import Placement
 
 SETTLED_HERE: Final[Dot] = (-2, 1)
 """Stands for the dot that a settled conflict gets when the outcome comes; no vector covers it."""
+
+_OVERHEAD_BYTES: Final = 400
+"""The memory for the dot, the reservation and the dict entries of an incoming row."""
 
 
 @dataclass(slots=True)
@@ -30,19 +41,87 @@ class Incoming:
 
     Attributes:
         vector: the maximum of the sources' vectors.
-        writes: rows to be written, None if one is deleted.
-        dots: by key, the dots of rows that change or change their dot.
-        vanished: deleted keys that get no tombstone.
+        rows: the rows by key, None for a deletion.
+        dots: the dots of these keys, except for deletions that leave no tombstone.
+        spilled: takes the place of `rows` and `dots`.
         settled: the number of dots that are SETTLED_HERE.
+        size: the estimated bytes that the shipped rows take in memory.
     """
 
     store: TableStore
     vector: dict[int, int] = field(default_factory=dict)
-    writes: dict[Key, Row | None] = field(default_factory=dict)
-    dots: dict[Key, Dot] = field(default_factory=dict)
     floor: dict[int, int] = field(default_factory=dict)
-    vanished: set[Key] = field(default_factory=set)
+    rows: dict[Key, Row | None] = field(default_factory=dict)
+    dots: dict[Key, Dot] = field(default_factory=dict)
+    spilled: SpilledChanges | None = None
     settled: int = 0
+    size: int = 0
+
+    @property
+    def writes(self) -> Mapping[Key, Row | None]:
+        """The rows by key, wherever they are."""
+        return self.rows if self.spilled is None else self.spilled
+
+    def dots_of(self, keys: Sequence[Key]) -> list[Dot | None]:
+        """Return the incoming dot of each key, or None."""
+        return list(map(self.dots.get, keys)) if self.spilled is None else self.spilled.dots_of(keys)
+
+    def add(self, piece: Piece) -> None:
+        """Add changes, or replace those of the same keys."""
+        if self.spilled is not None:
+            self.spilled.add(piece)
+            return
+        for key, row, dot in zip(*piece, strict=True):
+            self.rows[key] = row
+            if dot is None:
+                self.dots.pop(key, None)
+            else:
+                self.dots[key] = dot
+        untrack(self.rows)
+        untrack(self.dots)
+
+    def discard(self, key: Key) -> None:
+        """Remove the change of a key."""
+        self.rows.pop(key, None)
+        self.dots.pop(key, None)
+        if self.spilled is not None:
+            self.spilled.discard(key)
+
+    def pieces(self) -> Iterator[Piece]:
+        """Yield the changes in pieces of bounded size."""
+        if self.spilled is not None:
+            yield from self.spilled.pieces(piece_rows())
+            return
+        for keys, rows in self.batches():
+            for part in slices(rows):
+                yield Piece(keys[part], rows[part], self.dots_of(keys[part]))
+
+    def batches(self, scale: int = 1) -> Iterator[tuple[Sequence[Key], Sequence[Row | None]]]:
+        """Yield the keys and rows. In memory, a batch has the rows of `scale` pieces of narrow rows."""
+        if self.spilled is not None:
+            return (piece[:2] for piece in self.pieces())
+        return zip(pieces(self.rows, scale), pieces(self.rows.values(), scale), strict=True)
+
+    def spill(self, disk: Disk) -> Steps[None]:
+        """Move the changes to disk."""
+        spilled = SpilledChanges(disk)
+        for piece in self.pieces():
+            spilled.add(piece)
+            yield piece_rows()
+        self.spilled = spilled
+        yield from self.free()
+
+    def free(self) -> Steps[None]:
+        """Empty `rows` and `dots`. Doing so in one call would hold the GIL for long."""
+        rows, dots, self.rows, self.dots = self.rows, self.dots, {}, {}
+        for piece in pieces(range(len(rows))):
+            for _ in piece:
+                dots.pop(rows.popitem()[0], None)
+            yield len(piece)
+
+    def vanished(self) -> list[Key]:
+        """The deleted keys that get no tombstone, of an exchange that is not large."""
+        return [] if len(self.rows) == len(self.dots) else [key for key in self.rows if key not in self.dots]
 
     def next_dot(self, origin: int) -> Dot:
         """The first unused dot of `origin`."""
@@ -63,35 +142,18 @@ class Incoming:
         if not with_rows:
             return [table_id, [], [], [], *vectors, []]
         dots = [(key, *dot) for key, dot in self.dots.items()]
-        return [table_id, list(self.writes), list(self.writes.values()), dots, *vectors, [*self.vanished]]
+        return [table_id, list(self.rows), list(self.rows.values()), dots, *vectors, self.vanished()]
 
     def staged_pieces(self) -> Iterator[list[Any]]:
         """Encode the rows as pieces: table id, keys, rows, and dots, with None for a vanished key."""
-        for keys, rows in zip(pieces(self.writes), pieces(self.writes.values()), strict=True):
-            for part in slices(rows):
-                yield [self.store.definition.id, keys[part], rows[part], list(map(self.dots.get, keys[part]))]
-
-    def add_staged(self, keys: Any, rows: Any, dots: Any) -> None:
-        """Restore a piece from `staged_pieces`."""
-        self.writes.update(rows_by_key(keys, rows))
-        self.dots.update(itertools.compress(zip(keys, dots, strict=True), dots))
-        self.vanished.update(key for key, dot in zip(keys, dots, strict=True) if dot is None)
-        self.settled += dots.count(SETTLED_HERE)
+        return ([self.store.definition.id, *piece] for piece in self.pieces())
 
 
-def incoming_from_wire(
-    store: TableStore, keys: Any, rows: Any, dots: Any, vector: Any, floor: Any, vanished: Any
-) -> Incoming:
-    """What `Incoming.to_wire` has written behind the table's id."""
-    return Incoming(
-        store,
-        dict(vector),
-        rows_by_key(keys, rows),
-        {key_from_wire(key): (origin, counter) for key, origin, counter in dots},
-        dict(floor),
-        set(map(key_from_wire, vanished)),
-        sum(dot[1] == SETTLED_HERE[0] for dot in dots),
-    )
+def piece_from_wire(keys: Any, rows: Any, dots: Any) -> Piece:
+    """Return the changes that `Incoming.to_wire` has written."""
+    writes = rows_by_key(keys, rows)
+    by_key = {key_from_wire(key): (origin, counter) for key, origin, counter in dots}
+    return Piece(list(writes), list(writes.values()), list(map(by_key.get, writes)))
 
 
 @dataclass(slots=True, eq=False)
@@ -105,6 +167,7 @@ class PreparedExchange:
         is_kept: the next incarnation of a durable database has it, too.
         cost: its size in narrow rows.
         watched: the tables that its checks depend on, with their checked indexes at that time.
+        disk: set once the changes of a table have spilled.
     """
 
     incoming: dict[TableStore, Incoming] = field(default_factory=dict)
@@ -114,6 +177,7 @@ class PreparedExchange:
     cost: int = 0
     progress: Progress = field(default=Progress(Phase.MERGING))
     watched: dict[TableStore, object] = field(default_factory=dict)
+    disk: Disk | None = None
 
     @property
     def is_large(self) -> bool:
@@ -124,6 +188,31 @@ class PreparedExchange:
     def rows(self) -> int:
         """The number of changed keys."""
         return sum(len(one.writes) for one in self.incoming.values())
+
+    def incoming_for(self, store: TableStore) -> Incoming:
+        """Return the changes of a table, which may be new."""
+        return self.incoming.setdefault(store, Incoming(store))
+
+    def note_size(self, incoming: Incoming, rows: int, cost: int) -> None:
+        """Count shipped rows, which cost as much as `cost` narrow ones."""
+        self.cost += cost
+        incoming.size += cost * BYTES_PER_ROW + rows * _OVERHEAD_BYTES
+
+    def should_spill(self, incoming: Incoming, placement: "Placement") -> bool:
+        """Whether a table's changes are many, and the table is on disk or will have to move there."""
+        if incoming.spilled is not None or incoming.size <= placement.spill_bytes or not self.is_large:
+            return False
+        held = sum(one.size for one in self.incoming.values() if one.spilled is None)
+        return incoming.store.is_on_disk or placement.wants_disk(incoming.store.definition, held)
+
+    def spill(self, incoming: Incoming, disk: Disk) -> Steps[None]:
+        """Move a table's changes to disk. Further reservations and the maps of checks go there too."""
+        self.disk = disk
+        return incoming.spill(disk)
+
+    def new_map(self) -> ScratchMap:
+        """Return a map that can take an entry for each incoming row."""
+        return {} if self.disk is None else SpilledMap(self.disk)
 
     def advance(self, rows: int) -> int:
         """Add to the progress, and return `rows`."""
@@ -139,6 +228,8 @@ class PreparedExchange:
         """Return a table's reservations, and note the table for the release."""
         if store not in self.reserved_in:
             self.reserved_in.append(store)
+        if self.disk is not None:
+            store.reserved.spill(self, self.incoming[store].spilled if store in self.incoming else None, self.disk)
         return store.reserved
 
     def live(self) -> list[Incoming]:
@@ -148,13 +239,17 @@ class PreparedExchange:
     def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
         """Move the pending writes from an altered table to its replacement, converting the rows."""
         incoming = self.incoming.pop(old, None)
-        if incoming is not None:
-            incoming.store = anew
-            incoming.writes = moved_writes(old, anew, incoming.writes, change)
-            if loses_key(old, anew):
-                incoming.dots = {row_id_of_key(key): dot for key, dot in incoming.dots.items()}
-                incoming.vanished = set(map(row_id_of_key, incoming.vanished))
-            self.incoming[anew] = incoming
+        if incoming is None:
+            return
+        former, incoming.store, self.incoming[anew] = replace(incoming), anew, incoming
+        if change is not None or loses_key(old, anew):
+            incoming.rows, incoming.dots = {}, {}
+            if former.spilled is not None:
+                incoming.spilled = SpilledChanges(former.spilled.disk)
+                self.reservations_in(anew)
+            for piece in former.pieces():
+                moved = moved_writes(old, anew, piece.writes(), change)
+                incoming.add(Piece(list(moved), list(moved.values()), piece.dots))
 
     def changes(self) -> Changes:
         """By table, the rows of its keys."""

@@ -5,12 +5,13 @@ Such a shipment is complete: a missing row that the source's vector covers was d
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import chain, repeat
+from functools import partial
 from typing import Final
 
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, covers_all
-from exdbsql.engine.replication.pieces import pieces, slices
+from exdbsql.engine.mvcc.version_vectors import Block, Dots, covers_all
+from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.replication.pieces import piece_rows, read_slices
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.schema.base.shipment import Change, ChangeColumns, TableShipment
 from exdbsql.schema.model.dictionary import Dictionary
@@ -41,20 +42,30 @@ def shipment_of(
     blocks = dots.blocks_unknown_to(known)
 
     def read() -> Iterator[TableShipment]:
-        columns = zip(
-            pieces(chain.from_iterable(block.values() for _, block in blocks)),
-            pieces(chain.from_iterable(repeat(origin, len(block)) for origin, block in blocks)),
-            pieces(chain.from_iterable(block for _, block in blocks)),
-            strict=True,
-        )
         held: Sequence[Change] = ()
-        for keys, origins, counters in columns:
-            rows = reads.get_each(store, keys)
-            changes = ChangeColumns(keys, rows, origins, counters)
-            for part in slices(rows):
+        for keys, origins, counters in _columns(blocks):
+            for part, rows in read_slices(keys, partial(reads.get_each, store), is_on_disk=store.is_on_disk):
                 if held:
                     yield TableShipment(table, vector, held, form, more=True)
-                held = changes[part] if held or not marker else [*marker, *changes[part]]
+                changes = ChangeColumns(keys[part], rows, origins[part], counters[part])
+                held = changes if held or not marker else [*marker, *changes]
         yield TableShipment(table, vector, held or marker, form)
 
     return read()
+
+
+def _columns(blocks: Iterator[tuple[int, Block]]) -> Iterator[tuple[list[Key], list[int], list[int]]]:
+    """Regroup blocks into pieces of keys, origins and counters."""
+    size = piece_rows()
+    keys: list[Key] = []
+    origins: list[int] = []
+    counters: list[int] = []
+    for origin, block in blocks:
+        keys += block.values()
+        origins += [origin] * len(block)
+        counters += block
+        while len(keys) >= size:
+            yield keys[:size], origins[:size], counters[:size]
+            del keys[:size], origins[:size], counters[:size]
+    if keys:
+        yield keys, origins, counters

@@ -32,6 +32,7 @@ class ClusterExchangeStore:
         self.distributed_tables = exchange.distributed_tables
         self.forget_tombstones = exchange.forget_tombstones
         self.count_unknown_to = exchange.count_unknown_to
+        self.map_on_disk = exchange.map_on_disk
         self.progress = exchange.progress
         self.free_garbage = exchange.free_garbage
         self.kept = exchange.kept

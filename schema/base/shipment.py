@@ -1,9 +1,9 @@
 """The values that the engine and the cluster pass to each other in SCATTER and GATHER."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple, Protocol, TypeAlias
 
 Change: TypeAlias = tuple[Any, Any, int, int]
 """(key, row or None for a tombstone, origin, counter). The last two are the dot."""
@@ -51,6 +51,16 @@ class TableShipment:
     changes: Sequence[Change]
     form: str = ""
     more: bool = False
+
+
+class ScratchMap(Protocol):
+    """A dict, or a map on disk for an exchange that does not fit in memory."""
+
+    def __contains__(self, key: object, /) -> bool: ...
+
+    def get(self, key: Any, default: Any, /) -> Any: ...
+
+    def update(self, items: Iterable[tuple[Any, Any]], /) -> None: ...
 
 
 class Phase(IntEnum):

@@ -196,6 +196,9 @@ class ModelStore:
                         dot = (self.node_id, counter)
                     self.rows[table][key] = (row, dot)
 
+    def map_on_disk(self, table: str, cost: int) -> None:
+        return None
+
     def free_garbage(self) -> None:
         pass
 
