@@ -26,7 +26,6 @@ from typing import TYPE_CHECKING, ClassVar, Final, TypeAlias
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.schema.base.steps import Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
@@ -251,23 +250,20 @@ class Dots:
         blocks = self.blocks_unknown_to(vector)
         return ([(block[counter], (origin, counter)) for counter in sorted(block)] for origin, block in blocks)
 
-    def forget_tombstones(self, has_row: Callable[[Key], bool], known_to_all: Mapping[int, int]) -> Steps[int]:
-        """Drop the tombstones that `known_to_all` covers, and return their number. Commits may run between steps."""
-        count = 0
+    def forget_tombstones(self, store: "TableStore", known_to_all: Mapping[int, int]) -> Iterator[tuple[int, int]]:
+        """Drop the tombstones that `known_to_all` covers. Each step yields how many dots it has read and dropped."""
         for origin, block in self.blocks_between(self.swept, known_to_all):
             known = known_to_all.get(origin, 0)
             gone = {
                 counter: key
                 for counter, key in block.items()
-                if counter <= known and not has_row(key) and self.get(key) == (origin, counter)
+                if counter <= known and store.newest(key) is None and self.get(key) == (origin, counter)
             }
             if gone:
                 self.floor[origin] = max(self.floor.get(origin, 0), *gone)
                 self.forget(gone.values())
-            count += len(gone)
-            yield len(block)
+            yield len(block), len(gone)
         self.swept = merged(self.swept, known_to_all)
-        return count
 
 
 def new_dots(origin: int, changes: "Iterable[tuple[TableStore, Mapping[Key, Row | None]]]") -> "list[StoreDots]":

@@ -10,14 +10,16 @@ record commits it. That record is written before the first row is installed, so 
 `Exchange` implements the cluster's ``ExchangeStore`` structurally, without importing it.
 """
 
-from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
-from itertools import chain, groupby
+from itertools import chain, groupby, starmap
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
-from exdbsql.engine.log.redo import shipped_record, take_in
+from exdbsql.engine.disk.spilled_map import SpilledMap
+from exdbsql.engine.log.redo import shipped_record, staged_record, take_in
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
@@ -25,12 +27,14 @@ from exdbsql.engine.replication import shipments
 from exdbsql.engine.replication.exchange_checks import check_constraints, reserve_replaced
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.installation import Installation
-from exdbsql.engine.replication.pieces import cost_of, pieces
-from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange, incoming_from_wire
+from exdbsql.engine.replication.pieces import cost_of
+from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange, piece_from_wire
 from exdbsql.engine.replication.row_merge import RowMerge, altered_table
+from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn.commits import release, reserve
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.base.shipment import Phase, Progress, TableShipment
-from exdbsql.schema.base.steps import BLOCKED, Steps, run_steps
+from exdbsql.schema.base.steps import BLOCKED, BYTES_PER_ROW, Steps, run_steps
 from exdbsql.schema.errors import IntegrityError, OperationalError, ProgrammingError
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
 
@@ -54,10 +58,12 @@ class Exchange:
     Attributes:
         staged: during recovery, the logged pieces of each operation that has no "shipped" record yet.
         has_logged_pieces: whether this log has had records of a large exchange since it was opened.
+        pause: lets the caller's thread or fiber wait briefly, while another one runs steps.
     """
 
     def __init__(self, database: "EngineState") -> None:
-        self.staged: dict[str, list[Sequence[Any]]] = {}
+        self.staged: dict[str, PreparedExchange] = {}
+        self.pause: Callable[[], None] = lambda: None
         self.has_logged_pieces = False
         self._database = database
         self._pending: dict[str, PreparedExchange] = {}
@@ -102,6 +108,13 @@ class Exchange:
         finally:
             reader.end()
 
+    def map_on_disk(self, table: str, cost: int) -> SpilledMap | None:
+        """Return an empty map on disk, or None if a shipment of `cost` narrow rows for this table stays in memory."""
+        placement, store = self._database.placement, self._database.tables.get(table)
+        if store is None or cost * BYTES_PER_ROW <= placement.spill_bytes:
+            return None
+        return SpilledMap(self._database.disk) if store.is_on_disk or placement.allows_disk(store.definition) else None
+
     def _locked(self, steps: Steps[T], check: Callable[[], None] = lambda: None) -> Steps[T]:
         """Run `check` and each step under the commit lock, while no installation is in progress."""
         while True:
@@ -137,12 +150,20 @@ class Exchange:
             self._drop(operation)
             pending = self._pending[operation] = PreparedExchange(source=shipped[0][0] if shipped else -1)
         try:
-            return (yield from self._locked(self._validate(pending, shipped, keep), partial(_check_tables, pending)))
+            taken = yield from self._locked(self._validate(pending, shipped, keep), partial(_check_tables, pending))
+            for store in self._overflowing(pending):
+                yield from self._database.placement.move_steps(store)
         except Exception as error:
             if isinstance(error, IntegrityError):
                 error.hint = error.hint or _WHAT_HELPS.get(error.sqlstate)
             yield from self._abort(operation, pending)
             raise
+        return taken
+
+    def _overflowing(self, pending: PreparedExchange) -> list[TableStore]:
+        """The tables in memory that have no room for their incoming rows."""
+        stores = [one.store for one in pending.live() if one.spilled and not one.store.is_on_disk]
+        return [store for store in stores if self._database.placement.allows_disk(store.definition)]
 
     def _validate(self, pending: PreparedExchange, shipped: Shipped, keep: str | None) -> Steps[list[dict[str, int]]]:
         conflicts = Conflicts(node_of(self._database.origin))
@@ -152,8 +173,7 @@ class Exchange:
             for table, shipment in groupby(tables, attrgetter("table")):
                 store, dots = self._dots(table)
                 pending.watch([store])
-                incoming = pending.incoming.setdefault(store, Incoming(store))
-                merge = RowMerge(pending, incoming, dots, source, keep, conflicts)
+                merge = RowMerge(self._database, pending, pending.incoming_for(store), dots, source, keep, conflicts)
                 counts[table] = yield from merge.run(shipment, shipments.form_of(store, self._database.dictionary))
             taken.append(counts)
         if conflicts.count:
@@ -212,6 +232,8 @@ class Exchange:
             return None
         if not pending.is_kept:
             yield from self._log(operation, pending)
+        for store in self._overflowing(pending):  # after a restart, or after DDL has interrupted the move
+            database.placement.move_now(store)
         first_dots = {one.store.definition.id: one.next_dot(database.origin) for one in pending.live()}
         if database.redo is not None:
             self.has_logged_pieces = True
@@ -223,7 +245,7 @@ class Exchange:
     def _install(self, installation: Installation) -> Steps[None]:
         while True:
             with self._database.commit_lock:
-                cost = next(installation.steps, None)
+                cost = installation.step()
                 if cost is None:
                     if self._installation is installation:
                         self._installation = None
@@ -233,13 +255,23 @@ class Exchange:
     @property
     def is_installing(self) -> bool:
         """Whether tables hold rows and dots of an exchange that is not visible yet."""
-        return self._installation is not None
+        return (installation := self._installation) is not None and not installation.is_done
 
     def complete_installation(self) -> None:
         """Run the rest of an installation now. The caller holds the commit lock."""
         if self._installation is not None:
-            run_steps(self._installation.steps)
-            self._installation = None
+            self._installation.complete()
+
+    def wait_for_installation(self) -> None:
+        """Wait for the end of an installation. The caller holds no lock, and takes the steps if nobody else does."""
+        installation = self._installation
+        while installation is not None and not installation.is_done:
+            before = installation.steps_done
+            self.pause()
+            give_way()
+            if installation.steps_done == before:
+                with self._database.commit_lock:
+                    installation.step()
 
     def _abort(self, operation: str, pending: PreparedExchange) -> Steps[None]:
         with self._database.commit_lock:
@@ -247,11 +279,8 @@ class Exchange:
                 self._write_end(operation, pending)
             pending.is_kept = False
         yield from self._release(pending)
-        for one in pending.incoming.values():  # freeing all rows in one call would hold the GIL for long
-            for piece in pieces(range(len(one.writes))):
-                for _ in piece:
-                    one.dots.pop(one.writes.popitem()[0], None)
-                yield len(piece)
+        for one in list(pending.incoming.values()):
+            yield from one.free()
         with self._database.commit_lock:
             self._drop(operation)
 
@@ -272,7 +301,7 @@ class Exchange:
         database = self._database
         live = pending.live()
         made = [(one.store, one.dots_for(database.origin)) for one in live]
-        merges = [(one.store, one.vector, one.floor, list(one.vanished)) for one in live]
+        merges = [(one.store, one.vector, one.floor, one.vanished()) for one in live]
         database.publish(pending.changes(), database.head[1], made, merges)
         for store, vector, floor, vanished in merges:
             take_in(store.distributed, vector, floor, vanished)
@@ -328,48 +357,71 @@ class Exchange:
         for operation in self.kept():
             run_steps(self.finish(operation, False))
 
-    def kept_records(self) -> list[bytes]:
-        """Return the records of logged exchanges for a checkpoint. The caller holds the commit lock."""
+    def kept_records(self) -> Iterator[bytes]:
+        """Capture the logged exchanges for a checkpoint, under the commit lock. The records may be read later."""
         self._checkpoints += 1
         position = self._database.head[1]
-        kept = [(name, pending) for name, pending in self._pending.items() if pending.is_kept]
-        return [shipped_record(position, name, pending.source, pending.to_wire()) for name, pending in kept]
+        records: list[Iterable[bytes]] = []
+        for name, pending in self._pending.items():
+            if pending.is_kept:
+                tables = pending.live()
+                staged = chain(*(replace(one).staged_pieces() for one in tables if one.spilled is not None))
+                records.append(starmap(partial(staged_record, position, name), enumerate(staged)))
+                records.append([shipped_record(position, name, pending.source, pending.to_wire())])
+        return chain(*records)
 
     def prepare_again(self, operation: str, source: int, tables: Sequence[Any]) -> None:
         """Restore an exchange that `keep` logged before a restart."""
         database = self._database
         with database.commit_lock:
             self._drop(operation)
-            pending = PreparedExchange(source=source, is_kept=True)
-            staged = self.staged.pop(operation, ())
-            for table_id, *parts in tables:
-                store = database.tables_by_id[table_id]
-                incoming = pending.incoming[store] = incoming_from_wire(store, *parts)
-                for piece in staged:
-                    if piece[0] == table_id:
-                        incoming.add_staged(*piece[1:])
-                pending.cost += cost_of(list(incoming.writes.values()))
-            pending.reserved_in = reserve(pending.changes(), pending, database.links)
+            pending = self.staged.pop(operation, None) or PreparedExchange()
+            pending.source, pending.is_kept = source, True
+            for table_id, keys, rows, dots, vector, floor, _ in tables:
+                incoming = self._restore(pending, table_id, piece_from_wire(keys, rows, dots))
+                incoming.vector, incoming.floor = dict(vector), dict(floor)
+            for one in pending.live():
+                for store in (one.store, *(link.parent for link in database.links.outgoing.get(one.store, ()))):
+                    pending.reservations_in(store)
+                for piece in one.pieces():
+                    reserve([(one.store, piece.writes())], pending, database.links)
             run_steps(reserve_replaced(pending, database.links))
             self._pending[operation] = pending
 
     def stage_again(self, operation: str, number: int, piece: Sequence[Any]) -> None:
         """Replay a "staged" record."""
         self.has_logged_pieces = True
-        self.staged.setdefault(operation, [])[number:] = [piece]
+        if number == 0:
+            self.staged[operation] = PreparedExchange()
+        self._restore(self.staged[operation], piece[0], Piece(*piece[1:]))
+
+    def _restore(self, pending: PreparedExchange, table_id: int, piece: Piece) -> Incoming:
+        incoming = pending.incoming_for(self._database.tables_by_id[table_id])
+        incoming.add(piece)
+        incoming.settled += piece.dots.count(SETTLED_HERE)
+        pending.note_size(incoming, len(piece.rows), cost_of(piece.rows))
+        if pending.should_spill(incoming, self._database.placement):
+            run_steps(pending.spill(incoming, self._database.disk))
+        return incoming
 
     def install_again(self, operation: str, first_dots: Mapping[int, Dot]) -> None:
         """Replay an "installed" record."""
         self.has_logged_pieces = True
         with self._database.commit_lock:
-            run_steps(Installation(self._database, self._pending[operation], first_dots).steps)
+            for store in self._overflowing(self._pending[operation]):
+                self._database.placement.move_now(store)
+            Installation(self._database, self._pending[operation], first_dots).complete()
             self._drop(operation)
         self._database.prune()
 
     def tombstones(self, table: str) -> int:
         """How many deleted rows of a table are remembered. Cheap."""
-        store, dots = self._dots(table)
-        return len(dots.items()) - store.count()
+        with self._database.commit_lock:
+            store, dots = self._dots(table)
+            count = len(dots.items()) - store.count()
+            if not (count or self.is_installing):  # the next sweep need not read the present rows
+                dots.swept = dict(dots.vector)
+            return count
 
     def forget_tombstones(self, table: str, members: Iterable[Mapping[int, int]]) -> Steps[int]:
         """Drop the tombstones that the vectors of *all* members, this node's among them, cover; how many.
@@ -386,14 +438,13 @@ class Exchange:
             known = {origin: min(counter, vector.get(origin, 0)) for origin, counter in known.items()}
         if self._database.redo is not None:
             self._database.redo.tombstones(store, known)
-        count = 0
-        blocks = dots.blocks_unknown_to({})
-        while blocks and not store.dropped and store.distributed is dots:
-            origin, block = blocks.pop()
-            if min(block) <= known[origin]:
-                count += dots.forget_tombstones(store.newest, known, block.values())
-            yield len(block)
-        return count
+        total = 0
+        for cost, count in dots.forget_tombstones(store, known):
+            total += count
+            yield cost
+            if store.dropped or store.distributed is not dots:
+                break
+        return total
 
     def _dots(self, name: str) -> tuple[TableStore, Dots]:
         store = self._database.table(name)

@@ -5,21 +5,27 @@ readers get the preimages, as they do during any commit (:mod:`exdbsql.engine.mv
 the pieces and take the versions in the gap. They cannot touch the same keys, unique values or referenced rows, which
 are reserved. The last step advances the database to the version of the pieces.
 
+A table on disk takes its commits in version order, so it takes none in the gap. It is *closed*: new commits to it wait
+for the end. Commits that are already prepared cannot wait, so the installation lets them go first. One whose outcome
+comes too late for that completes the installation in one step.
+
 Code that reads the newest rows or the dots of a whole table must wait for the installation or complete it first.
 """
 
 import itertools
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.log.redo import take_in
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.replication.pieces import pieces
+from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
+from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.schema.base.shipment import Phase, Progress
-from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.base.steps import BLOCKED, Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
@@ -31,6 +37,9 @@ _ROWS_PER_SCALE: Final = 400_000
 """Each piece copies the block lists of the indexes. Pieces grow with the table, so that the cost per row stays level."""
 _MAX_SCALE: Final = 30
 
+PREPARED_COMMIT_STEPS: Final = 2000
+"""The most steps that wait for prepared commits. In a node they take about five seconds."""
+
 
 class Installation:
     """One committed exchange on its way into the tables. The constructor and each step need the commit lock.
@@ -39,7 +48,8 @@ class Installation:
         first_dots: by table id, the dot of the first resolved conflict. The others follow it.
 
     Attributes:
-        steps: the remaining work.
+        is_done: whether the rows are visible.
+        steps_done: the number of steps so far.
         garbage: what is to be freed afterwards.
     """
 
@@ -50,10 +60,36 @@ class Installation:
         self._version = database.head[0] + VERSION_GAP
         self._reader = database.begin(read_only=True)  # while it is open, other commits keep the preimages
         self._tables = pending.live()
-        self.garbage = {one.store: Garbage(one.store) for one in self._tables}
-        self.steps = self._run()
+        self._on_disk = [one.store for one in self._tables if isinstance(one.store, DiskStore) and one.writes]
+        self.garbage = {one.store: Garbage(one.store) for one in self._tables if not one.store.is_on_disk}
+        self.steps_done = 0
+        self._steps = self._run()
+        self._is_filling = self.is_done = False
+        self._failure: BaseException | None = None
+        database.installing = frozenset(one.store for one in self._tables)
+        database.closed_tables = dict.fromkeys(self._on_disk, self._make_way)
         pending.progress = Progress(Phase.APPLYING, 0, pending.rows)
         self._allocate_dots()
+
+    def step(self) -> int | None:
+        """Take a step and return its cost, or None at the end. After a failure, which only recovery repairs, raise it."""
+        if self._failure is not None:
+            raise self._failure
+        self.steps_done += 1
+        try:
+            return next(self._steps, None)
+        except BaseException as error:
+            self._failure = error
+            raise
+
+    def complete(self) -> None:
+        """Take the remaining steps."""
+        while self.step() is not None:
+            pass
+
+    def _make_way(self) -> None:
+        if self._is_filling:
+            self.complete()
 
     def _allocate_dots(self) -> None:
         """Make local commits continue after the dots of the resolved conflicts."""
@@ -63,31 +99,38 @@ class Installation:
                 take_in(one.store.distributed, {origin: counter + one.settled - 1}, {}, ())
 
     def _run(self) -> Steps[None]:
+        for _ in range(PREPARED_COMMIT_STEPS):
+            if not any(isinstance(one, PreparedCommit) for store in self._on_disk for one in store.reserved.holders()):
+                break
+            yield BLOCKED
+        self._is_filling = True
         for one in self._tables:
-            scale = min(_MAX_SCALE, (one.store.count() + len(one.writes)) // _ROWS_PER_SCALE)
-            scale = 1 + scale // (1 + 3 * len(one.store.indexes))  # an index entry costs about three rows
-            for keys, rows in zip(pieces(one.writes, scale), pieces(one.writes.values(), scale), strict=True):
-                self._apply(one, dict(zip(keys, rows, strict=True)))
-                yield self._pending.advance(len(rows))
-            yield from self._assign_dots(one)
+            origin, first = self._first_dots[one.store.definition.id]
+            new_dots = zip(itertools.repeat(origin), itertools.count(first))
+            if not isinstance(one.store, DiskStore):
+                yield from self._install_in_memory(one, new_dots)
+            elif one.writes:
+                yield from self._install_on_disk(one, one.store, new_dots)
         self._publish()
 
-    def _assign_dots(self, one: Incoming) -> Steps[None]:
-        """Number the resolved conflicts in the order of the writes, which recovery reproduces."""
-        distributed = one.store.distributed
-        assert distributed is not None
-        origin, first = self._first_dots[one.store.definition.id]
-        counters = itertools.count(first)
-        for piece in pieces(one.writes):
-            keys = piece
-            if one.vanished:
-                distributed.forget(one.vanished.intersection(piece))
-                keys = [key for key in piece if key not in one.vanished]
-            dots = list(map(one.dots.__getitem__, keys))
-            if one.settled:
-                dots = [(origin, next(counters)) if dot == SETTLED_HERE else dot for dot in dots]
-            distributed.assign(keys, dots)
-            yield len(piece)
+    def _install_in_memory(self, one: Incoming, new_dots: Iterator[Dot]) -> Steps[None]:
+        """The dots follow all rows. In a single pass, the dicts of both would grow in the same step."""
+        scale = min(_MAX_SCALE, (one.store.count() + len(one.writes)) // _ROWS_PER_SCALE)
+        scale = 1 + scale // (1 + 3 * len(one.store.indexes))  # an index entry costs about three rows
+        for keys, rows in one.batches(scale):
+            self._apply(one, dict(zip(keys, rows, strict=True)))
+            yield self._pending.advance(len(rows))
+        for keys in pieces(one.writes):
+            _assign_dots(one, keys, one.dots_of(keys), new_dots)
+            yield len(keys)
+
+    def _install_on_disk(self, one: Incoming, store: DiskStore, new_dots: Iterator[Dot]) -> Steps[None]:
+        store.begin_bulk(self._version)
+        for piece in one.pieces():
+            store.fill(piece.writes())
+            _assign_dots(one, piece.keys, piece.dots, new_dots)
+            self._pending.advance(len(piece.keys))
+            yield cost_of(piece.rows)
 
     def _apply(self, one: Incoming, writes: dict[Key, Row | None]) -> None:
         with self.garbage[one.store].collecting():
@@ -98,10 +141,25 @@ class Installation:
         database.recent.note(self._version, self._pending.changes())
         for one in self._tables:
             take_in(one.store.distributed, one.vector, one.floor, ())
-            self.garbage[one.store].seal(one.writes, one.dots)
+            if one.store in self.garbage:
+                self.garbage[one.store].seal(one.writes, one.dots)
             if one.writes:
                 database.unpruned[one.store] = None
             if database.is_debug:
                 one.store.check()
         database.head = (self._version, database.head[1])
+        database.installing, database.closed_tables = frozenset(), {}
+        self.is_done = True
         self._reader.end()
+
+
+def _assign_dots(one: Incoming, keys: Sequence[Key], dots: Sequence[Any], new_dots: Iterator[Dot]) -> None:
+    """Number the resolved conflicts in the order of the writes, which recovery reproduces."""
+    distributed = one.store.distributed
+    assert distributed is not None
+    if not all(dots):
+        distributed.forget([key for key, dot in zip(keys, dots, strict=True) if dot is None])
+        keys, dots = list(itertools.compress(keys, dots)), list(filter(None, dots))
+    if one.settled:
+        dots = [next(new_dots) if dot == SETTLED_HERE else dot for dot in dots]
+    distributed.assign(keys, dots)
