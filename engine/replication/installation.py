@@ -66,8 +66,8 @@ class Installation:
         self._steps = self._run()
         self._is_filling = self.is_done = False
         self._failure: BaseException | None = None
-        database.installing = frozenset(one.store for one in self._tables)
-        database.closed_tables = dict.fromkeys(self._on_disk, self._make_way)
+        database.installing = frozenset(one.store for one in self._tables if one.writes)
+        database.hurry_installation = self._hurry
         pending.progress = Progress(Phase.APPLYING, 0, pending.rows)
         self._allocate_dots()
 
@@ -87,7 +87,7 @@ class Installation:
         while self.step() is not None:
             pass
 
-    def _make_way(self) -> None:
+    def _hurry(self) -> None:
         if self._is_filling:
             self.complete()
 
@@ -148,7 +148,7 @@ class Installation:
             if database.is_debug:
                 one.store.check()
         database.head = (self._version, database.head[1])
-        database.installing, database.closed_tables = frozenset(), {}
+        database.installing, database.hurry_installation = frozenset(), lambda: None
         self.is_done = True
         self._reader.end()
 

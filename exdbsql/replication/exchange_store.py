@@ -8,7 +8,9 @@ from contextlib import closing, suppress
 from typing import Final, TypeVar, cast
 
 from exdbsql.cluster.state_machine import Vector
+from exdbsql.cluster.threads import fibers
 from exdbsql.engine.replication.distributed import Exchange, Shipped
+from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.base.shipment import TableShipment
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import OperationalError
@@ -17,6 +19,9 @@ T = TypeVar("T")
 
 SYNC_ROWS: Final = 30_000
 """The log is synced after this many staged rows, so that no commit's sync has to write much more."""
+
+PAUSE_S: Final = 0.02
+"""The interval at which a commit to a closed table looks for the end of the installation."""
 
 
 class ClusterExchangeStore:
@@ -28,6 +33,7 @@ class ClusterExchangeStore:
     """
 
     def __init__(self, exchange: Exchange, sync: Callable[[], None] | None = None) -> None:
+        exchange.pause = _pause
         self.vectors = exchange.vectors
         self.distributed_tables = exchange.distributed_tables
         self.forget_tombstones = exchange.forget_tombstones
@@ -78,6 +84,11 @@ class ClusterExchangeStore:
     def has_tombstones(self, table: str) -> bool:
         """Whether deleted rows of a table are remembered."""
         return self._exchange.tombstones(table) > 0
+
+
+def _pause() -> None:
+    with blocking():
+        fibers.sleep(PAUSE_S)
 
 
 def _syncing(steps: Steps[T], sync: Callable[[], None]) -> Steps[T]:

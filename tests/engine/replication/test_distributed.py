@@ -238,6 +238,10 @@ def test_tombstones_go_when_all_know_them_and_a_late_peer_is_compared_in_full() 
     assert ship(["x"], b, fresh) == [], "its vector covers the deletion by now"
 
 
+def unknown_to(dots, vector):
+    return [one for batch in dots.batches_unknown_to(vector) for one in batch]
+
+
 def test_finding_what_is_unknown_looks_at_nothing_else() -> None:
     dots = Dots()
     dots.record([(key, (0, key + 1)) for key in range(5000)])
@@ -250,7 +254,7 @@ def test_finding_what_is_unknown_looks_at_nothing_else() -> None:
             return super().get(key, default)
 
     dots._by_key = Counted(dots._by_key)
-    assert dots.unknown_to({0: 4990}) == [(key, (0, key + 1)) for key in range(4990, 5000)]
+    assert unknown_to(dots, {0: 4990}) == [(key, (0, key + 1)) for key in range(4990, 5000)]
     assert Counted.looks == 0
 
 
@@ -269,7 +273,7 @@ def test_many_dots_are_recorded_like_one_after_another(commits: list[list[tuple[
         assert one_by_one.vector == together.vector
         for upto in (0, 5, 50):
             vector = dict.fromkeys(range(3), upto)
-            assert one_by_one.unknown_to(vector) == together.unknown_to(vector)
+            assert unknown_to(one_by_one, vector) == unknown_to(together, vector)
 
 
 def test_replaced_dots_leave_the_log() -> None:
@@ -277,7 +281,7 @@ def test_replaced_dots_leave_the_log() -> None:
     for counter in range(1, 5001):
         dots.record([(counter % 7, (0, counter))])
     assert list(map(len, dots._logs[0].values())) == [7]
-    assert sorted(counter for _, (_, counter) in dots.unknown_to({})) == list(range(4994, 5001))
+    assert sorted(counter for _, (_, counter) in unknown_to(dots, {})) == list(range(4994, 5001))
 
 
 def test_lives_without_a_standing_dot_leave_no_log() -> None:
@@ -286,7 +290,7 @@ def test_lives_without_a_standing_dot_leave_no_log() -> None:
     for life in range(1, 1001):
         dots.record([(key, (life << 16, key + 1)) for key in range(3)])
     assert list(dots._logs) == [1000 << 16]
-    assert [dot for _, dot in dots.unknown_to({})] == [(1000 << 16, n) for n in (1, 2, 3)]
+    assert [dot for _, dot in unknown_to(dots, {})] == [(1000 << 16, n) for n in (1, 2, 3)]
     assert len(dots.vector) == 1000
 
 

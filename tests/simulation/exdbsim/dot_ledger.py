@@ -145,7 +145,7 @@ class DotLedger:
         for one in pending.live() if self.incoming is not None else ():
             table = one.store.definition.id
             origin, first = first_dots[table]
-            for counter, key in enumerate([key for key in one.writes if one.dots.get(key) == SETTLED_HERE], first):
+            for counter, key in enumerate([key for key in one.writes if SETTLED_HERE in one.dots_of([key])], first):
                 if (table, (origin, counter)) in self._changes:
                     raise Violation(f"{self.dot((origin, counter))} settles a conflict: it names another change")
                 parents = filter(None, {*self.incoming[table, key], one.store.distributed.get(key)})

@@ -139,7 +139,7 @@ class DurableStore(CheckedStore):
                 raise Violation(f"one change has two dots: {error.message}") from error
             raise
         for one in self._exchange._pending[operation].incoming.values():
-            settled = [key for key, dot in one.dots.items() if dot == SETTLED_HERE]
+            settled = [key for key in one.writes if SETTLED_HERE in one.dots_of([key])]
             if one.store.name == "own" and settled:
                 raise Violation(f"one change has two dots, of {settled} on node {self._node}")
         return result

@@ -30,6 +30,7 @@ class CheckedStore(ClusterExchangeStore):
         sync: Callable[[], None] | None = None,
     ) -> None:
         super().__init__(engine.exchange, sync)
+        engine.exchange.pause = lambda: None
         self._node = node_id
         self._engine = engine
         self._ledger = ledger
