@@ -40,6 +40,10 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, TableKind
 
 
+class _ClosedTableError(Exception):
+    """A commit must release the commit lock, wait for the installation of an exchange, and start over."""
+
+
 class Database(EngineState):
     """An in-memory database."""
 
@@ -104,26 +108,31 @@ class Database(EngineState):
                     self.commit_locally(transaction, True)
                 return
         changes: Changes = []
-        with self.commit_lock:
-            version, position = self.head
-            # If nothing was committed since the snapshot, the checks of the statements still hold.
-            is_valid = (
-                version == transaction.snapshot
-                and transaction.is_plain
-                and transaction.has_one_snapshot
-                and not (self.code.has_deferrable or self.in_cluster or transaction.origins)
-                and (self.memory_limit is None or self.memory_used + transaction.bytes_bound <= self.memory_ceiling)
-            )
-            for store in by_table:
-                writes = by_table[store].writes
-                if not writes or store.dropped or store.kind is not REPLICATED:
-                    is_valid = False
-                changes.append((store, writes))
-            if is_valid:
-                self.publish(changes, position, (), (), False, transaction)
-            elif changes := commits.changes_of(transaction):
-                self._validate(transaction, changes)
-                self.publish(changes, position, None, (), False, transaction)
+        try:
+            with self.commit_lock:
+                version, position = self.head
+                # If nothing was committed since the snapshot, the checks of the statements still hold.
+                is_valid = (
+                    version == transaction.snapshot
+                    and transaction.is_plain
+                    and transaction.has_one_snapshot
+                    and not (self.code.has_deferrable or self.in_cluster or transaction.origins)
+                    and (self.memory_limit is None or self.memory_used + transaction.bytes_bound <= self.memory_ceiling)
+                )
+                for store in by_table:
+                    writes = by_table[store].writes
+                    if not writes or store.dropped or store.kind is not REPLICATED:
+                        is_valid = False
+                    changes.append((store, writes))
+                if is_valid:
+                    self.publish(changes, position, (), (), False, transaction)
+                elif changes := commits.changes_of(transaction):
+                    self._validate(transaction, changes)
+                    self.publish(changes, position, None, (), False, transaction)
+        except _ClosedTableError:
+            self.exchange.wait_for_installation()
+            self.commit_locally(transaction, has_keys)
+            return
         if not changes:
             transaction.end()
         transaction.is_open = False  # `publish` has released the snapshot
@@ -131,6 +140,8 @@ class Database(EngineState):
             self.prune()
 
     def _validate(self, transaction: Transaction, changes: Changes) -> None:
+        if self.installing and self.is_closed_to(changes):
+            raise _ClosedTableError
         if self.in_cluster and any(store.kind is TableKind.REPLICATED for store, _ in changes):
             raise InternalError("a commit to replicated tables in a cluster must use the replicated log")
         if self.recent.entries is not None and isinstance(transaction, SerializableTransaction):
@@ -184,11 +195,16 @@ class Database(EngineState):
             else:
                 with self.commit_lock:
                     self._prepare(transaction, prepared, changes)
+        except _ClosedTableError:
+            self.exchange.wait_for_installation()
+            return self.prepare_commit(transaction, announce)
         finally:
             transaction.end()
         return prepared
 
     def _prepare(self, transaction: Transaction, prepared: PreparedCommit, changes: Changes) -> None:
+        if self.installing and self.is_closed_to(changes):
+            raise _ClosedTableError
         if prepared.write_set.tables and transaction.snapshot < self.state_replaced_at:
             raise constraints.replaced_state_conflict()
         if isinstance(transaction, SerializableTransaction):

@@ -296,7 +296,7 @@ def _move_what_is_set_aside(old: TableStore, anew: TableStore, change: RowChange
     not fit (`definition_changes.refuse_by_rows`).
     """
     has_row_ids = loses_key(old, anew)
-    holders: dict[ReservationHolder, None] = dict.fromkeys(old.reserved.keys.values())  # type: ignore[arg-type]  # only such holders reserve keys
+    holders: list[ReservationHolder] = old.reserved.key_holders()
     for holder in holders:
         # An exchange cannot follow a table whose dots were reset.
         if anew.reserved is old.reserved or (has_row_ids and isinstance(holder, PreparedCommit)):

@@ -12,12 +12,13 @@ they have seen (R10).
 import hashlib
 from collections.abc import Collection, Iterable
 from contextlib import suppress
-from operator import itemgetter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild
 from exdbsql.engine.ddl.layouts import layout_after, mapping_between
 from exdbsql.engine.ddl.unrecorded_ddl import assumed_mapping, assumed_table
+from exdbsql.engine.mvcc.disk.dots import move_dots
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import NODE_BITS, Dots, node_of
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
@@ -126,9 +127,11 @@ def carry_dots(old: TableStore, store: TableStore) -> None:
     if old.distributed is None or old.distributed is store.distributed:
         return
     has_row_ids = loses_key(old, store)
-    keyed = [(row_id_of_key(key) if has_row_ids else key, dot) for key, dot in old.distributed.items()]
     dots = store.distributed = Dots()
-    dots.record(sorted(keyed, key=itemgetter(1)))
+    if isinstance(store, DiskStore):
+        move_dots(dots, store.disk)
+    for batch in old.distributed.batches_unknown_to({}):
+        dots.record([(row_id_of_key(key), dot) for key, dot in batch] if has_row_ids else batch)
     dots.vector, dots.floor = dict(old.distributed.vector), dict(old.distributed.floor)
     store.reserved = old.reserved  # prepared exchanges remain valid
 

@@ -15,7 +15,7 @@ from exdbsql.engine.log.redo import SPILLED, take_in
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import KeyDots, StoreDots
+from exdbsql.engine.mvcc.version_vectors import DotRun, StoreDots
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.commits import Changes, PreparedCommit, reserve
 from exdbsql.engine.txn.ddl_parts import with_parts
@@ -101,7 +101,7 @@ class Replay:
                 self._gathering.add(self._store(table_id), keys, rows)
             return
         self._gathering.publish()
-        self._publish(self._changes(changes), self._dots(dots))
+        self._publish(self._changes(changes), dots)
         for table_id, vector, floor, gone in merges:
             take_in(self._store(table_id).distributed, dict(vector), dict(floor), [key_from_wire(key) for key in gone])
 
@@ -116,22 +116,23 @@ class Replay:
         with database.commit_lock:
             schema_change = prepare_schema_change(database, resolved, self._written(changes))
             install_schema_change(database, schema_change)
-        self._publish(self._changes(changes), self._dots(dots))
+        self._publish(self._changes(changes), dots)
 
     def _text(
         self, _: int, texts: Sequence[str], sequences: Sequence[Any], changes: Sequence[Any], dots: Sequence[Any]
     ) -> None:
         with self._database.commit_lock:
             text_ddl.replay_record(self._database, texts, sequences, self._written(changes))
-        self._publish(self._changes(changes), self._dots(dots))
+        self._publish(self._changes(changes), dots)
 
     def _sequence(self, sequence_id: int, upcoming: int) -> None:
         self._database.sequences.set(sequence_id, upcoming)
 
-    def _tombstones(self, _: int, table_id: int, known_to_all: Sequence[tuple[int, int]]) -> None:
+    def _tombstones(self, _position: int, table_id: int, known_to_all: Sequence[tuple[int, int]]) -> None:
         store = self._store(table_id)
         if store.distributed is not None:
-            store.distributed.forget_tombstones(store.newest, dict(known_to_all))
+            for _ in store.distributed.forget_tombstones(store, dict(known_to_all)):
+                pass
 
     def _shipped(self, _: int, operation: str, source: int, tables: Sequence[Any]) -> None:
         self._database.exchange.prepare_again(operation, source, tables)
@@ -154,15 +155,18 @@ class Replay:
     def _writes(self, keys: Any, rows: Any, store: TableStore | None = None) -> Writes:
         return rows.writes(store) if isinstance(rows, Parts) else rows_by_key(keys, rows, store)
 
-    def _dots(self, dots: Sequence[Any]) -> list[StoreDots]:
+    def _dots(self, dots: Sequence[Any], changes: Changes) -> list[StoreDots]:
         made: list[StoreDots] = []
-        for table_id, keyed in dots:
-            pairs: KeyDots = [(key_from_wire(key), (origin, counter)) for key, origin, counter in keyed]
-            made.append((self._store(table_id), pairs))
+        for table_id, *parts in dots:
+            store = self._store(table_id)
+            if len(parts) == 1:
+                made.append((store, [(key_from_wire(key), (origin, counter)) for key, origin, counter in parts[0]]))
+            else:
+                made.append((store, DotRun(parts[0], parts[1], dict(changes)[store])))
         return made
 
-    def _publish(self, changes: Changes, dots: Sequence[StoreDots]) -> None:
+    def _publish(self, changes: Changes, dots: Sequence[Any]) -> None:
         database = self._database
         with database.commit_lock:
-            database.publish(changes, database.head[1], dots)
+            database.publish(changes, database.head[1], self._dots(dots, changes))
             database.prune_locked()

@@ -21,6 +21,9 @@ for a deleted row. In the "rows" record of a standalone database without dots, a
 ``[table id, BY_COLUMN, batches]`` (:mod:`exdbsql.schema.types.column_batches`). Spilled writes are
 ``[table id, SPILLED, [number, count]]``. Their parts have no effect without that record.
 
+The dots of a table are ``[table id, [[key, origin, counter], ...]]``, or ``[table id, origin, first counter]`` if its
+change has spilled.
+
 Temporary tables are not logged. On a cluster node, replicated tables are stored by the replicated log instead.
 """
 
@@ -30,7 +33,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
 from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.version_vectors import Dot, Dots, StoreDots, merged
+from exdbsql.engine.mvcc.version_vectors import Dot, DotRun, Dots, StoreDots, merged
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack
@@ -166,7 +169,7 @@ class Redo:
 
     def staged(self, operation: str, number: int, piece: list[Any]) -> None:
         """Log a piece of a large exchange. Number 0 replaces all earlier pieces."""
-        self._write(["staged", self._database.head[1], operation, number, piece])
+        self._append(staged_record(self._database.head[1], operation, number, piece))
 
     def installed(self, operation: str, first_dots: Mapping[int, Dot]) -> None:
         """Log the commit of a prepared exchange, with the first dot of its resolved conflicts by table id."""
@@ -180,6 +183,11 @@ class Redo:
 def shipped_record(position: int, operation: str, source: int, tables: list[Any]) -> bytes:
     """What `Redo.shipped` writes, for a checkpoint too."""
     return pack(["shipped", position, operation, source, tables])
+
+
+def staged_record(position: int, operation: str, number: int, piece: list[Any]) -> bytes:
+    """What `Redo.staged` writes, for a checkpoint too."""
+    return pack(["staged", position, operation, number, piece])
 
 
 def _pairs(mapping: Mapping[int, int]) -> list[tuple[int, int]]:
@@ -211,7 +219,13 @@ def changes_to_wire(changes: LoggedChanges, by_column: bool = False, in_parts: b
 
 
 def _dots(dots: Sequence[StoreDots]) -> list[Any]:
-    return [[store.definition.id, [[key, *dot] for key, dot in keyed]] for store, keyed in dots if keyed]
+    return [
+        [store.definition.id, made.origin, made.first]
+        if isinstance(made, DotRun)
+        else [store.definition.id, [[key, *dot] for key, dot in made]]
+        for store, made in dots
+        if made
+    ]
 
 
 def take_in(dots: Dots | None, vector: Vector, floor: Vector, gone: Sequence[Key]) -> None:

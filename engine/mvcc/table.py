@@ -466,7 +466,7 @@ class TableStore(Shortcuts, Storage):
         self.sharing.note_size(len(self._rows))
         if len(self._rows) >= LARGE_KEYS:
             dicts: list[dict[Key, Any]] = [self._chains, self.touched]
-            dicts += [] if self.distributed is None else [self.distributed._by_key]
+            dicts += [] if self.distributed is None or self.distributed.is_on_disk else [self.distributed._by_key]
             self._staggering = self._staggering or Staggering()
             self._staggering.advance(dicts + [index._entries.hashed for index in self._all_indexes()])
 

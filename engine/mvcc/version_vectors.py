@@ -274,6 +274,9 @@ def new_dots(origin: int, changes: "Iterable[tuple[TableStore, Mapping[Key, Row 
         if dots is None:
             continue
         counter = dots.vector.get(origin, 0)
+        if not isinstance(writes, dict):  # they have spilled
+            made.append((store, DotRun(origin, counter + 1, writes)))
+            continue
         keyed: KeyDots = []
         for key, row in writes.items():
             if row is None and store.newest(key) is None:

@@ -7,8 +7,8 @@ The place of a table affects no result, so a move is not logged, and the nodes o
 """
 
 import logging
-from collections.abc import Generator, Iterable, Mapping, Sequence
-from contextlib import AbstractContextManager, closing
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager, closing, suppress
 from threading import Thread
 from time import monotonic, sleep
 from typing import Any, Final, Protocol
@@ -16,6 +16,7 @@ from typing import Any, Final, Protocol
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.mvcc.disk.dots import move_dots
 from exdbsql.engine.mvcc.disk.moves import STEP_ROWS, Move, MoveToDisk, MoveToMemory, is_settled
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
@@ -47,6 +48,8 @@ class Tables(Protocol):
     memory_used: int
     unpruned: dict[TableStore, None]
     converting: dict[TableStore, None]
+    installing: frozenset[TableStore]
+    hurry_installation: Callable[[], None]
 
     @property
     def tables(self) -> Mapping[str, TableStore]:
@@ -155,7 +158,12 @@ class Placement:
     def place(self, stores: Iterable[TableStore]) -> None:
         """Follow the options of tables that were just created or altered."""
         self.rows_until_review = 0
-        for store in filter(self._is_misplaced, stores):
+        for store in stores:
+            if store.is_on_disk:  # its predecessor, whose dots it has, may have been in memory
+                with suppress(DiskError):
+                    move_dots(store.distributed, self._database.disk)
+            if not self._is_misplaced(store):
+                continue
             if store.count() <= STEP_ROWS and not store.is_on_disk:
                 self._try_now(store)
             else:
@@ -170,7 +178,7 @@ class Placement:
 
     def _is_published(self, store: TableStore) -> bool:
         """False while an exchange installs rows under a future version."""
-        return store.changed_at <= self._database.head[0] + 2
+        return store not in self._database.installing and store.changed_at <= self._database.head[0] + 2
 
     def _give_up(self, store: TableStore, error: DiskError) -> None:
         self._retry_at = monotonic() + _AFTER_FAILURE_S
@@ -182,6 +190,8 @@ class Placement:
     def move_now(self, store: TableStore) -> None:
         """Have a table on disk. The caller holds the commit lock."""
         if not store.is_on_disk:
+            if store in self._database.installing:
+                self._database.hurry_installation()
             with self._stepping:
                 move = self.moves.pop(store, None)
             self._finish(MoveToDisk(store, self._database.disk) if move is None or move.is_lost else move)

@@ -10,6 +10,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 
 _SAMPLED_ROWS: Final = 32
+_DOT_BYTES: Final = 180
 
 
 def _extrapolated(store: TableStore, sample: Sequence[Row], count: int) -> int:
@@ -20,6 +21,8 @@ def bytes_in_memory(store: TableStore) -> int:
     """Estimate what a table takes in memory, or would take there."""
     count = store.count()
     rows = store.size or _extrapolated(store, store.sample(_SAMPLED_ROWS) if count else (), count)
+    if store.distributed is not None:
+        rows += len(store.distributed.items()) * _DOT_BYTES
     return rows + sum(count * KEY_ENTRY_BYTES if store.is_on_disk else one.size() for one in store.indexes.values())
 
 

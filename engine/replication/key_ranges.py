@@ -9,6 +9,7 @@ from itertools import islice
 from time import sleep
 from typing import Any, Final, NamedTuple, TypeVar
 
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, covers
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -16,7 +17,7 @@ from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn.index_scan import scan
 from exdbsql.engine.txn.reads import NEWEST_READS
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.base.preemption import give_way, yielding
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ConflictError
 
@@ -62,7 +63,9 @@ class KeyRanges:
         """Every `step`th key, in order. Commits may run meanwhile."""
         store = self._store
         if store.primary is None:
-            return sorted(key for key in store.rows_at() if type(key) is int)[step::step]
+            rows = store.rows_at()  # on disk, they come in the order of their ids
+            ids = (key for key in yielding(rows) if type(key) is int)
+            return list(islice(sorted(ids) if isinstance(rows, dict) else ids, step, None, step))
         reader = self._locked(partial(self._database.begin, read_only=True))
         try:
             return list(map(store.primary.value_of, islice(reader.range(store), step, None, step)))
@@ -75,6 +78,8 @@ class KeyRanges:
         if store.primary is not None:
             index, (start, stop) = store.primary, store.primary.order.bounds(low, high, True, False)
             return self._locked(lambda: _with_dots(store, scan(NEWEST_READS, index, start, stop, False, True)))
+        if (on_disk := self._locked(partial(_read_on_disk, store, low, high))) is not None:
+            return on_disk
 
         def with_changed_rows() -> RangeRows:
             found.update(dict.fromkeys(_ids_between(store.changed_keys(reader.snapshot), low, high)))
@@ -94,8 +99,12 @@ class KeyRanges:
         dots = self._store.distributed
         if dots is None:
             return [], {}
-        found, own = self._locked(lambda: (list(map(dots.get, keys)), dict(dots.vector)))
+        found, own = self._locked(lambda: (dots.get_many(keys), dict(dots.vector)))
         return [at for at, dot in enumerate(found) if dot is not None and not covers(vector, dot)], own
+
+
+def _read_on_disk(store: TableStore, low: int | None, high: int | None) -> RangeRows | None:
+    return _with_dots(store, store.items_between(low, high)) if isinstance(store, DiskStore) else None
 
 
 def _ids_between(ids: Iterable[Any], low: int | None, high: int | None) -> list[Key]:
@@ -109,4 +118,4 @@ def _with_dots(store: TableStore, items: Iterable[tuple[Key, Row | None]]) -> Ra
     keys, rows, dots = list(found), list(found.values()), store.distributed
     if dots is None:
         return RangeRows(keys, rows, (), {})
-    return RangeRows(keys, rows, list(filter(None, map(dots.get, keys))), dict(dots.vector))
+    return RangeRows(keys, rows, list(filter(None, dots.get_many(keys))), dict(dots.vector))

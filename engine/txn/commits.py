@@ -152,7 +152,7 @@ def check_commit(
                 raise violation
         if store.kind is not REPLICATED:
             has_node_local_rows = True
-            if store.reserved.keys:
+            if store.reserved.keys or store.reserved.spilled:
                 constraints.check_reservations(store, writes, holder)
     # Conflicts come first, as in certification, because a retry may meet no violation.
     if (has_node_local_rows or not is_proven) and links.outgoing:
@@ -191,10 +191,10 @@ def check_references(
     """
     referencing = (store for store, _ in changes for one in links.outgoing.get(store, ()) if one.parent.reserved)
     for store, key in relied_on(links, changes) if next(referencing, None) is not None else ():
-        if store.reserved.keys and store.reserved.key_taken(key, holder):
+        if store.reserved.key_taken(key, holder):
             raise constraints.pending_conflict(store, constraints.key_text(store, key))
     for store, writes in changes:
-        for key in writes if store.reserved.relied else ():
+        for key in writes if store.reserved.relied or store.reserved.spilled else ():
             if store.reserved.is_relied_on(key, holder):
                 raise constraints.pending_conflict(store, constraints.key_text(store, key))
     violation = reference_violation(links, changes, snapshot, waivers, runs_again=runs_again)

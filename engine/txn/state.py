@@ -75,6 +75,8 @@ class EngineState:
         memory_used: estimated row bytes, counted only if there is a limit.
         disk: the files of the tables that are on disk.
         placement: moves tables between memory and disk.
+        installing: the tables into which a large exchange is being installed.
+        hurry_installation: completes that installation, unless it has not changed a row yet.
         state_replaced_at: the version of the last snapshot installation, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
         sends_keys: whether the cluster's feature level lets entries carry index keys and the origins of moved rows.
@@ -93,7 +95,7 @@ class EngineState:
     # Every commit reads these attributes, and slots are faster than the dictionary that holds the others.
     __slots__ = (
         *("__dict__", "__weakref__", "code", "commit_lock", "dictionary", "head", "in_force", "is_debug"),
-        *("placement", "prune_wanted", "recent", "redo", "sequences", "snapshots", "unpruned"),
+        *("placement", "prune_wanted", "recent", "redo", "installing", "sequences", "snapshots", "unpruned"),
     )
 
     def __init__(self, dictionary: Dictionary, node_id: int, memory_limit: int | None, debug: bool) -> None:
@@ -125,6 +127,8 @@ class EngineState:
         self.row_ids = RowIds()
         self.certification = CertificationHistory()
         self.in_cluster = self.sends_keys = False
+        self.installing: frozenset[TableStore] = frozenset()
+        self.hurry_installation: Callable[[], None] = lambda: None
         self.state_replaced_at = 0
         self.is_debug = debug
         self.prune_wanted = False
@@ -189,6 +193,12 @@ class EngineState:
             self.pending_reads.pop(prepared, None)
             commits.release(prepared.reserved_in, prepared)
 
+    def is_closed_to(self, changes: Changes) -> bool:
+        """Whether changes cannot be published beside the installation, because their table is on disk or must move."""
+        return any(
+            store in self.installing and (store.is_on_disk or not isinstance(writes, dict)) for store, writes in changes
+        )
+
     def publish(
         self,
         changes: Changes,
@@ -211,6 +221,8 @@ class EngineState:
         Raises:
             OperationalError: 53100, 58030: a durable database cannot write them; nothing has changed.
         """
+        if self.installing and self.is_closed_to(changes):
+            self.hurry_installation()
         version = self.head[0] + 1
         placement = self.placement
         for store, writes in changes:

@@ -157,9 +157,7 @@ class KeptTables:
         with engine.commit_lock:
             aside = _SetAside(engine.head[1], engine.dictionary)
             for store in engine.tables.values():
-                if store.kind is not TableKind.REPLICATED and (
-                    store.count() or store.distributed or store.reserved.keys
-                ):
+                if store.kind is not TableKind.REPLICATED and (store.count() or store.distributed or store.reserved):
                     self._take(store, aside)
             if aside.tables:
                 self._kept.insert(0, aside)
@@ -176,7 +174,7 @@ class KeptTables:
         if store.distributed is not None:
             store.distributed = Dots()
         engine.publish([(store, dict.fromkeys(store.rows_at()))], engine.head[1], ())
-        aside.tables[kept] = {one for one in store.reserved.keys.values() if isinstance(one, PreparedCommit)}
+        aside.tables[kept] = {one for one in store.reserved.key_holders() if isinstance(one, PreparedCommit)}
         for prepared in aside.tables[kept]:
             prepared.move(store, kept, None)
 

@@ -55,6 +55,7 @@ from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.redo import Redo, changes_to_wire, read
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog, is_left
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.replication.pieces import read_slices
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.replication.discarded_rows import save_replicated, write_script
 from exdbsql.replication.local_changes import LocalChange, script_of
@@ -392,11 +393,12 @@ class NodeStorage:
         engine = self.engine
         with engine.commit_lock:
             stores = [(store, store.distributed) for store in engine.tables.values() if store.distributed is not None]
-            found = [(store, dots.unknown_to({**dots.vector, engine.origin: 0})) for store, dots in stores]
-            made = [(store, keyed) for store, keyed in found if keyed]
-            if made:
-                changes: Changes = [(store, {key: store.newest(key) for key, _ in keyed}) for store, keyed in made]
-                self._redo.rows(changes, engine.head[1], made)
+            for store, dots in stores:
+                for made in dots.batches_unknown_to({**dots.vector, engine.origin: 0}):
+                    keys = [key for key, _ in made]
+                    for part, rows in read_slices(keys, store.get_many, is_on_disk=store.is_on_disk):
+                        changes: Changes = [(store, dict(zip(keys[part], rows, strict=True)))]
+                        self._redo.rows(changes, engine.head[1], [(store, made[part])])
 
     def _save_former_changes(self) -> None:
         """What was changed alone, and no attach has dealt with, is not lost without a word."""
@@ -650,11 +652,11 @@ class NodeStorage:
                 engine.redo = self._redo
         return file, self._head(), own
 
-    def _prepared(self) -> list[bytes]:
+    def _prepared(self) -> Iterable[bytes]:
         """Commits whose other part is on its way through the log, or was when this node left its cluster; and exchanges whose outcome is."""
         position = self.engine.head[1]
         commits = [_prepared_record(position, token, prepared) for token, prepared in self._under_way()]
-        return commits + self.engine.exchange.kept_records()
+        return chain(commits, self.engine.exchange.kept_records())
 
     def _head(self, *, is_alone: bool = False) -> bytes:
         is_alone = is_alone or self.is_alone

@@ -3,6 +3,7 @@
 A move changes the class of a `Dots` object and keeps its identity, because the successors of a table share it.
 """
 
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, cast
 
@@ -75,37 +76,40 @@ class DotsMove:
     def __init__(self, dots: Dots, disk: Disk) -> None:
         self._dots = dots
         self._space = DotSpace(disk.new_space())
-        self._copied: dict[tuple[int, int], Block] = {}
+        self._captured: dict[tuple[int, int], Block] = {}
+        self._work: deque[tuple[Block, Block, int | None]] = (
+            deque()
+        )  # a block, its other version, and the origin to add
+        self.begin_pass()
 
-    def begin_pass(self) -> Iterator[int]:
-        """Capture the dots. The returned steps copy them, need no lock, and yield their numbers of rows."""
+    def begin_pass(self) -> None:
+        """Capture the dots. Removals come first, because a changed key is in both an old and a new block."""
         now = {(origin, number): block for origin, log in self._dots._logs.items() for number, block in log.items()}
         self._dots._shared.update(map(id, now.values()))
-        return self._copy(now)
+        former = self._captured
+        removed = [(block, now.get(at, {}), None) for at, block in former.items() if now.get(at) is not block]
+        added = [(block, former.get(at, {}), at[0]) for at, block in now.items() if former.get(at) is not block]
+        self._work.extend([*removed, *added])
+        self._captured = now
 
-    def _copy(self, now: dict[tuple[int, int], Block]) -> Iterator[int]:
-        for _, block in _difference(self._copied, now):
-            self._space.write(list(block.values()), [None] * len(block))
-            yield len(block)
-        for origin, block in _difference(now, self._copied):
-            self._space.write(list(block.values()), [(origin, counter) for counter in block])
-            yield len(block)
-        self._copied = now
+    def step(self) -> bool:
+        """Copy the difference of one block, without the lock. Return False if none was left."""
+        if not self._work:
+            return False
+        block, other, origin = self._work[0]
+        counters = sorted(block.keys() - other.keys())
+        dots = [None if origin is None else (origin, counter) for counter in counters]
+        self._space.write([block[counter] for counter in counters], dots)
+        self._work.popleft()
+        return True
 
     def finish(self) -> None:
-        """Make a last pass and switch to the copy, unless another move was faster."""
+        """Make a last pass and switch to the copy, unless the dots are on disk already."""
         if not self._dots.is_on_disk:
-            for _ in self.begin_pass():
+            self.begin_pass()
+            while self.step():
                 pass
             _adopt(self._dots, DiskDots, self._space, {})
-
-
-def _difference(
-    blocks: Mapping[tuple[int, int], Block], others: Mapping[tuple[int, int], Block]
-) -> Iterator[tuple[int, Block]]:
-    for place, block in blocks.items():
-        if (other := others.get(place, {})) is not block:
-            yield place[0], {counter: block[counter] for counter in block.keys() - other.keys()}
 
 
 def move_dots(dots: Dots | None, disk: Disk | None) -> None:

@@ -19,6 +19,7 @@ from exdbsql.engine.mvcc import history
 from exdbsql.engine.mvcc.apply_code import compile_and_apply
 from exdbsql.engine.mvcc.builds.slices import untracked_list
 from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.dots import DotsMove, move_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.table import TableStore
@@ -87,12 +88,23 @@ class MoveToDisk(Move):
     def __init__(self, store: TableStore, disk: Disk) -> None:
         super().__init__(store, untracked_list(store._rows))
         self._contents = Contents(store, disk)
+        self._dots = store.distributed and DotsMove(store.distributed, disk)
+
+    def step(self) -> bool:
+        return super().step() or (self._dots is not None and self._dots.step())
+
+    def begin_pass(self) -> int:
+        if self._dots is not None:
+            self._dots.begin_pass()
+        return super().begin_pass()
 
     def _copy(self, writes: dict[Key, Row | None]) -> None:
         self._contents.fill(writes, self._indexes)
 
     def _switch(self, version: int) -> None:
         store, versions = self.store, self._contents.versions
+        if self._dots is not None:
+            self._dots.finish()
         history.serves(store, -1, nullcontext())
         former: dict[int, dict[Key, Row | None]] = {}
         growth: Counter[int] = Counter()
@@ -131,6 +143,7 @@ class MoveToMemory(Move):
 
     def _switch(self, version: int) -> None:
         store = self.store
+        move_dots(store.distributed, None)
         store._chains = dict(store._contents.versions.chains)
         for index, entries in self._entries.items():
             index.adopt(entries)

@@ -14,6 +14,7 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.disk import estimates, index_reads
 from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.dots import move_dots
 from exdbsql.engine.mvcc.disk.entry_keys import END, entry_keys
 from exdbsql.engine.mvcc.disk.layouts import Columns
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
@@ -44,6 +45,7 @@ class DiskStore(TableStore):
     def __init__(self, definition: Table, version: int, disk: Disk, *, sized: bool = False) -> None:
         super().__init__(definition, version, sized=sized)
         self._adopt_contents(Contents(self, disk))
+        move_dots(self.distributed, disk)
 
     def _adopt_contents(self, contents: Contents) -> None:
         """Read and write these contents from now on. The call may be repeated after an interrupt."""
@@ -115,6 +117,13 @@ class DiskStore(TableStore):
 
     def search(self, branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int) -> list[Key] | None:
         return None
+
+    def items_between(self, low: Key | None, high: Key | None) -> Iterator[tuple[Key, Row]]:
+        """Yield the newest keys and rows from `low` to before `high`, in key order. None is no bound."""
+        contents = self._contents
+        bounds = b"" if low is None else contents.encode(low), END if high is None else contents.encode(high)
+        for one in stretches(contents, None, NEWEST, bounds, FIRST_BATCH):
+            yield from zip(one.keys, one.rows, strict=True)
 
     def changed_since(self, key: Key, snapshot: int) -> bool:
         return bool(self.changed_keys(snapshot, (key,)))
@@ -269,3 +278,4 @@ def staged_like(store: TableStore, disk: Disk) -> DiskStore:
 def open_saved(store: TableStore, disk: Disk, state: Sequence[Any]) -> None:
     """Give an empty table that nobody reads yet the rows of `DiskStore.saved_state`."""
     DiskStore._adopt_contents(cast(DiskStore, store), Contents.from_wire(store, disk, state))
+    move_dots(store.distributed, disk)
