@@ -6,6 +6,7 @@
     ["rows", table id, keys or None if rows tell them, rows]      any number
     ["rows", table id, BY_COLUMN, batches]                           the same, by column
     ["saved", table id, state]                                       a table on disk, in place of its rows
+    ["saved dots", table id, state]                                  dots on disk, in place of "dots"
     ["dots", table id, [[key, origin, counter], ...]]                of DISTRIBUTED tables, any number
     ["vector", table id, vector, floor]                              of DISTRIBUTED tables
     ["sequences", [[id, next value], ...]]
@@ -23,6 +24,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.table_reader import row_chunks, rows_per_chunk
+from exdbsql.engine.mvcc.disk.dots import DiskDots, open_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore, open_saved
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Block
@@ -46,7 +48,7 @@ BYTES: Final = 1 << 20
 ALL: Final = frozenset(TableKind)
 OWN: Final = frozenset({TableKind.LOCAL, TableKind.DISTRIBUTED})
 
-_Numbered = tuple[TableStore, list[tuple[int, Block]], dict[int, int], dict[int, int]]
+_Numbered = tuple[TableStore, Iterable[tuple[int, Block]], dict[int, int], dict[int, int]]
 
 
 def image(
@@ -64,8 +66,13 @@ def image(
     database.exchange.complete_installation()
     transaction = database.begin(read_only=True)
     stores = [store for store in database.tables.values() if store.kind in kinds]
-    numbered = [
-        (store, dots.blocks_unknown_to({}), dict(dots.vector), dict(dots.floor))
+    numbered: list[_Numbered] = [
+        (
+            store,
+            () if saved is not None and dots.is_on_disk else dots.blocks_unknown_to({}),
+            dict(dots.vector),
+            dict(dots.floor),
+        )
         for store in stores
         if (dots := store.distributed) is not None
     ]
@@ -76,6 +83,11 @@ def image(
     if saved is not None:
         stores += [database.tables_by_id[table_id] for table_id in saved]
         references = [
+            pack(["saved dots", one.definition.id, one.distributed.saved_state()])
+            for one in stores
+            if isinstance(one.distributed, DiskDots)
+        ]
+        references += [
             pack(["saved", one.definition.id, one.saved_state()]) for one in stores if isinstance(one, DiskStore)
         ]
         stores = [store for store in stores if not store.is_on_disk]
@@ -168,10 +180,17 @@ def _load_saved(database: "Database", table_id: int, state: Any) -> None:
         database.placement.place([store])
 
 
+def _load_saved_dots(database: "Database", table_id: int, state: Any) -> None:
+    dots = database.tables_by_id[table_id].distributed
+    assert dots is not None
+    open_dots(dots, database.disk, state)
+
+
 def _load_dots(database: "Database", table_id: int, keyed: Any) -> None:
     dots = database.tables_by_id[table_id].distributed
     assert dots is not None
-    dots.record([(key_from_wire(key), (origin, counter)) for key, origin, counter in keyed])
+    with database.commit_lock:  # the table may be moving
+        dots.record([(key_from_wire(key), (origin, counter)) for key, origin, counter in keyed])
 
 
 def _load_vector(database: "Database", table_id: int, vector: Any, floor: Any) -> None:
@@ -187,6 +206,7 @@ def _load_sequences(database: "Database", upcoming: Any) -> None:
 _LOADERS: Final[Mapping[str, Callable[..., None]]] = {
     "head": _load_head,
     "saved": _load_saved,
+    "saved dots": _load_saved_dots,
     "dots": _load_dots,
     "vector": _load_vector,
     "sequences": _load_sequences,

@@ -103,7 +103,10 @@ class Replay:
         self._gathering.publish()
         self._publish(self._changes(changes), dots)
         for table_id, vector, floor, gone in merges:
-            take_in(self._store(table_id).distributed, dict(vector), dict(floor), [key_from_wire(key) for key in gone])
+            with self._database.commit_lock:  # the table may be moving
+                take_in(
+                    self._store(table_id).distributed, dict(vector), dict(floor), [key_from_wire(key) for key in gone]
+                )
 
     def _part(self, _: int, key: bytes, number: int, chunk: bytes) -> None:
         self._parts[key, number] = chunk
@@ -131,8 +134,9 @@ class Replay:
     def _tombstones(self, _position: int, table_id: int, known_to_all: Sequence[tuple[int, int]]) -> None:
         store = self._store(table_id)
         if store.distributed is not None:
-            for _ in store.distributed.forget_tombstones(store, dict(known_to_all)):
-                pass
+            with self._database.commit_lock:
+                for _ in store.distributed.forget_tombstones(store, dict(known_to_all)):
+                    pass
 
     def _shipped(self, _: int, operation: str, source: int, tables: Sequence[Any]) -> None:
         self._database.exchange.prepare_again(operation, source, tables)

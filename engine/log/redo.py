@@ -22,7 +22,7 @@ for a deleted row. In the "rows" record of a standalone database without dots, a
 ``[table id, SPILLED, [number, count]]``. Their parts have no effect without that record.
 
 The dots of a table are ``[table id, [[key, origin, counter], ...]]``, or ``[table id, origin, first counter]`` if its
-change has spilled.
+change is SPILLED.
 
 Temporary tables are not logged. On a cluster node, replicated tables are stored by the replicated log instead.
 """
@@ -104,13 +104,13 @@ class Redo:
                 for store, vector, floor, gone in merges
             ]
             by_column = self._by_column and not (merges or any(keyed for _, keyed in dots))
-            self._write(["rows", position, self.with_parts(kept, by_column), _dots(dots), more])
+            self._write(["rows", position, self.with_parts(kept, by_column), _dots(self._database, dots), more])
         return True
 
     def definitions(self, resolved: bytes, changes: LoggedChanges, dots: Sequence[StoreDots]) -> bool:
         """Log DDL and its rows, which have the final ids of their tables. Return True, like `rows`."""
         kept = [(store, writes) for store, writes in changes if not store.definition.is_temporary]
-        self._write(["resolved", self._database.head[1], resolved, self.with_parts(kept), _dots(dots)])
+        self._write(["resolved", self._database.head[1], resolved, self.with_parts(kept), _dots(self._database, dots)])
         return True
 
     @property
@@ -218,13 +218,13 @@ def changes_to_wire(changes: LoggedChanges, by_column: bool = False, in_parts: b
     ]
 
 
-def _dots(dots: Sequence[StoreDots]) -> list[Any]:
+def _dots(database: LoggedDatabase, dots: Sequence[StoreDots]) -> list[Any]:
     return [
         [store.definition.id, made.origin, made.first]
-        if isinstance(made, DotRun)
-        else [store.definition.id, [[key, *dot] for key, dot in made]]
+        if isinstance(made, DotRun) and spilled_of(database, [(store, made.writes)])
+        else [store.definition.id, [[key, *dot] for key, dot in store.distributed.listed(made)]]
         for store, made in dots
-        if made
+        if made and store.distributed is not None
     ]
 
 

@@ -99,6 +99,11 @@ class Reservations:
         if keys is not None:
             self.spilled[holder].keys = keys
 
+    def follow(self, holder: object, keys: Collection[Key]) -> None:
+        """Replace the spilled keys of a holder, if it has any, after DDL has converted its writes."""
+        if holder in self.spilled and self.spilled[holder].keys is not None:
+            self.spilled[holder].keys = keys
+
     def rely(self, holder: object, key: Key) -> None:
         """Take a shared reservation that prevents changes to the row of `key`."""
         self.rely_on_all(holder, (key,))
@@ -131,7 +136,7 @@ class Reservations:
             self._staggering.advance((self.keys,))
 
     def rekey(self, new_key: Callable[[Key], Key]) -> None:
-        """Follow the rows to other keys. A holder that has spilled its keys must pass the new ones to `spill`."""
+        """Follow the rows to other keys. Spilled keys need `follow`."""
         for holder, one in self.spilled.items():
             moved, one.relied = map(new_key, one.relied.values()), SpilledMap(one.disk)
             while batch := list(islice(moved, BATCH_KEYS)):

@@ -35,7 +35,7 @@ class RowIds:
         keys = (
             chain(
                 _last_key(store._contents) if store.is_on_disk else store._rows,
-                store.distributed._by_key if store.distributed else (),
+                [store.distributed.highest_row_id()] if store.distributed else (),
             )
             for store in stores
             if store.key_of is None

@@ -134,17 +134,20 @@ class Dots:
 
     def _record_many(self, made: KeyDots | DotRun) -> None:
         if isinstance(made, DotRun):
-            self._record_run(made)
+            rest = self.listed(made)
+            while batch := list(islice(rest, 1 << BLOCK_BITS)):
+                self._record_many(batch)
             return
         dots = list(map(itemgetter(1), made))
         self.assign(list(map(itemgetter(0), made)), dots)
         self.vector = merged(self.vector, dict(sorted(dots, key=_counter)))
 
-    def _record_run(self, run: DotRun) -> None:
-        numbered = enumerate(run.writes.items(), run.first)
-        made = ((key, (run.origin, counter)) for counter, (key, row) in numbered if row is not None or self.get(key))
-        while batch := list(islice(made, 1 << BLOCK_BITS)):
-            self._record_many(batch)
+    def listed(self, made: KeyDots | DotRun) -> Iterator[tuple[Key, Dot]]:
+        """Yield the keys and dots that `record` would record."""
+        if not isinstance(made, DotRun):
+            return iter(made)
+        numbered = enumerate(made.writes.items(), made.first)
+        return ((key, (made.origin, counter)) for counter, (key, row) in numbered if row is not None or self.get(key))
 
     def assign(self, keys: Sequence[Key], dots: Sequence[Dot]) -> None:
         """Set the dots of distinct keys without advancing the vector."""

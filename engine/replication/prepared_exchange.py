@@ -246,7 +246,7 @@ class PreparedExchange:
             incoming.rows, incoming.dots = {}, {}
             if former.spilled is not None:
                 incoming.spilled = SpilledChanges(former.spilled.disk)
-                self.reservations_in(anew)
+                old.reserved.follow(self, incoming.spilled)
             for piece in former.pieces():
                 moved = moved_writes(old, anew, piece.writes(), change)
                 incoming.add(Piece(list(moved), list(moved.values()), piece.dots))

@@ -10,6 +10,7 @@ DISTRIBUTED tables. Certification cannot see those rows, so they must not change
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 
+from exdbsql.engine.mvcc.batches import batches_of
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites, changed_among
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -105,6 +106,7 @@ class PreparedCommit:
             (anew, moved_writes(old, anew, writes, change)) if store is old else (store, writes)
             for store, writes in self.local_changes
         ]
+        old.reserved.follow(self, dict(self.local_changes).get(anew, ()))
 
     def to_bytes(self) -> bytes:
         """Encode the commit for the replicated log."""
@@ -259,16 +261,22 @@ def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[Ta
     to.
 
     Returns:
-        The tables where something is reserved, for `release`.
+        The tables where something may be reserved, for `release`.
     """
-    relied = list(dict.fromkeys(relied_on(links, changes))) if links else []
-    stores = [store for store, _ in (*changes, *relied)]
+    stores = [store for store, _ in changes]
+    stores += [one.parent for store, _ in changes for one in links.outgoing.get(store, ())]
     try:
-        for store, key in relied:
+        for store, writes in changes:
+            if type(writes) is SpilledWrites:
+                for one in stores:
+                    if not one.exclusions:  # their check lists the reserved values
+                        one.reserved.spill(holder, writes if one is store else None, writes.disk)
+        for store, key in relied_on(links, changes) if links else ():
             store.reserved.rely(holder, key)
         for store, writes in changes:
-            rows = [row for row in writes.values() if row is not None]
-            store.reserved.take(holder, writes, constraints.claimed_values(store, rows))
+            for batch in batches_of(writes):
+                rows = [row for row in batch.values() if row is not None]
+                store.reserved.take(holder, batch, constraints.claimed_values(store, rows))
     except BaseException:  # an interrupt: the caller does not know yet what to give back
         release(stores, holder)
         raise

@@ -53,14 +53,15 @@ class DiskDots(Dots):
 
     def saved_state(self) -> list[Any]:
         """Return what a checkpoint records in place of the dots."""
-        return [self._space.space.number, list(self._space.counts.items()), list(self.swept.items())]
+        vectors = [list(one.items()) for one in (self.vector, self.swept)]
+        return [self._space.space.number, list(self._space.counts.items()), *vectors]
 
 
 def open_dots(dots: Dots, disk: Disk, state: Sequence[Any]) -> None:
     """Replace the dots by those that `DiskDots.saved_state` has described."""
-    number, counts, swept = state
+    number, counts, vector, swept = state
     _adopt(dots, DiskDots, DotSpace(disk.space(number), counts), {})
-    dots.swept = dict(swept)
+    dots.vector, dots.swept = dict(vector), dict(swept)
 
 
 def _adopt(dots: Dots, kind: type[Dots], by_key: Any, logs: dict[int, dict[int, Block]]) -> None:
