@@ -12,6 +12,7 @@ from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.mvcc.gc_tuning import BULK
+from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.replication.snapshot_import import SnapshotImport
@@ -48,9 +49,15 @@ class Database(EngineState):
     """An in-memory database."""
 
     def __init__(
-        self, dictionary: Dictionary, *, node_id: int = 0, memory_limit: int | None = None, debug: bool = False
+        self,
+        dictionary: Dictionary,
+        *,
+        node_id: int = 0,
+        memory_limit: int | None = None,
+        debug: bool = False,
+        settings: StorageSettings | None = None,
     ) -> None:
-        super().__init__(dictionary, node_id, memory_limit, debug)
+        super().__init__(dictionary, node_id, memory_limit, debug, settings)
         self.exchange = Exchange(self)
         self.expects_staged: Callable[[], bool] = bool
         """Whether the log has parts of a staged commit (R17), which may precede a commit that is prepared now."""

@@ -9,7 +9,7 @@ Transaction managers other than MVCC raise NotSupportedError.
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, Literal, overload
+from typing import Any, Final, Literal, get_args, overload
 
 import platformdirs
 
@@ -28,6 +28,7 @@ from exdbsql.database.database import Database
 from exdbsql.database.startup_schema import load_startup_schema, split_seed
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
+from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.replication.cluster_seed import ClusterSeed
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.replication.logged_sequences import ReplicatedSequences
@@ -41,7 +42,7 @@ from exdbsql.schema.errors import (
     NotSupportedError,
 )
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.table import StorageOption, TableKind
 from exdbsql.server import name_lock
 from exdbsql.server.shared_database import SharedDatabase, Wanted, open_shared
 
@@ -129,6 +130,7 @@ def open_database(
     state_dir: str | Path | None = None,
     *,
     check_node_id: bool = False,
+    storage: StorageOption = "auto",
 ) -> Database: ...
 
 
@@ -143,6 +145,7 @@ def open_database(
     db_segment_size: int | None = None,
     state_dir: str | Path | None = None,
     check_node_id: bool = False,
+    storage: StorageOption = "auto",
 ) -> SharedDatabase: ...
 
 
@@ -157,6 +160,7 @@ def open_database(
     state_dir: str | Path | None = None,
     *,
     check_node_id: bool = False,
+    storage: StorageOption = "auto",
 ) -> Database | SharedDatabase: ...
 
 
@@ -170,6 +174,7 @@ def open_database(
     state_dir: str | Path | None = None,
     *,
     check_node_id: bool = False,
+    storage: StorageOption = "auto",
 ) -> Database | SharedDatabase:
     """Open a database.
 
@@ -181,11 +186,13 @@ def open_database(
         is_shm: let other processes of this user open the database by `dbname`. The first process holds the data and
             serves the others from background threads. Later processes use only `dictionary`, `is_disk` and the node ID,
             which must match. See :mod:`exdbsql.server.shared_database`.
-        db_segment_size: the limit in bytes for rows and scan caches. A statement may use twice as much in addition,
-            unless `work_mem` is set. None or 0 means no limit.
+        db_segment_size: the limit in bytes for rows in memory and scan caches. A statement may use twice as much in
+            addition, unless `work_mem` is set. None or 0 means no limit.
         state_dir: the directory for the membership file and durable data. The default is named after `dbname`, under
             the user's state directory.
         check_node_id: first ask the running members whether the node ID is in use. Otherwise `listen()` reports that.
+        storage: the place of the tables that do not name one. With "auto", a durable database moves the largest tables
+            to disk when they outgrow a third of `db_segment_size`, or 1 GB.
 
     Raises:
         DuplicateNodeIdError: `check_node_id` is set, and a running node has this ID.
@@ -212,6 +219,8 @@ def open_database(
         _require_disk("is_disk")
     check_bool("is_shm", is_shm)
     check_bool("check_node_id", check_node_id)
+    if storage not in get_args(StorageOption):
+        raise InvalidParameterError(f'storage: expected "auto", "memory" or "disk", got {storage!r}')
     if clusterParams is not None and not runtime.cluster:
         raise InvalidParameterError("clusterParams: init_runtime() was called without cluster=True")
     if clusterParams is not None and not isinstance(clusterParams, ClusterParams):
@@ -222,11 +231,12 @@ def open_database(
             raise InvalidParameterError("is_shm: init_runtime() was called without is_shm=True")
         wanted = Wanted(dictionary, None if clusterParams is None else clusterParams.nodeId, is_disk)
         private = partial(open_database, dbname, dictionary, clusterParams, is_disk, False, db_segment_size, state_dir)
-        return open_shared(dbname, wanted, partial(private, check_node_id=check_node_id))
+        return open_shared(dbname, wanted, partial(private, check_node_id=check_node_id, storage=storage))
     if check_node_id and clusterParams is not None:
         refuse_duplicate_id(clusterParams)
     open_it = open_durable if is_disk else open_in_memory
-    return open_it(dbname, dictionary, clusterParams, state_dir, memory_limit, runtime.is_debug)
+    settings = None if storage == "auto" else StorageSettings(storage)
+    return open_it(dbname, dictionary, clusterParams, state_dir, memory_limit, runtime.is_debug, settings)
 
 
 def open_in_memory(
@@ -236,16 +246,19 @@ def open_in_memory(
     state_dir: str | Path | None,
     limit: int | None,
     debug: bool,
+    settings: StorageSettings | None = None,
     **options: Any,
 ) -> Database:
     """Open an in-memory database. `options` are passed to the replicator."""
     dictionary, seed = split_seed(dictionary)
-    engine = Engine(dictionary if params is None else canonical(dictionary), memory_limit=limit, debug=debug)
+    engine = Engine(
+        dictionary if params is None else canonical(dictionary), memory_limit=limit, debug=debug, settings=settings
+    )
     folder = state_folder(dbname, state_dir)
     if params is not None or state_dir is not None:
         with open_staged(folder, params) as staged:
             if staged is not None and params is None:
-                return _opened_with(dictionary, Database(dbname, staged.standalone_engine(limit, debug)))
+                return _opened_with(dictionary, Database(dbname, staged.standalone_engine(limit, debug, settings)))
             if staged is not None and params is not None:
                 replication = join_cluster(engine, params, folder, staged=staged, **options)
                 return _opened_with(dictionary, Database(dbname, engine, replication))
@@ -267,17 +280,20 @@ def open_durable(
     state_dir: str | Path | None,
     limit: int | None,
     debug: bool,
+    settings: StorageSettings | None = None,
     **options: Any,
 ) -> Database:
     """Open a durable database. Each cluster node has a subdirectory of the state directory."""
     folder = state_folder(dbname, state_dir)
     dictionary, seed = split_seed(dictionary)
     if params is None:
-        alone = Storage.open(folder, dictionary, limit, debug, seed)
+        alone = Storage.open(folder, dictionary, limit, debug, seed, settings)
         return _opened_with(dictionary, Database(dbname, alone.engine, storage=alone))
     dictionary = canonical(dictionary)
     cluster_seed = None if seed is None else ClusterSeed(seed, dictionary)
-    storage = NodeStorage(folder / f"node-{params.nodeId}", params.nodeId, dictionary, limit, debug, seed)
+    storage = NodeStorage(
+        folder / f"node-{params.nodeId}", params.nodeId, dictionary, limit, debug, seed, settings=settings
+    )
     try:
         replication = join_cluster(storage.engine, params, folder, storage, cluster_seed, **options)
         return _opened_with(dictionary, Database(dbname, storage.engine, replication, storage))

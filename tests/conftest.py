@@ -41,6 +41,7 @@ settings.load_profile("reproducible")  # --hypothesis-profile on the command lin
 
 if IS_ON_DISK := os.environ.get("EXDBSQL_TEST_STORAGE") == "disk":
     storage_settings.DEFAULT = storage_settings.StorageSettings("disk", cache=1 << 20)
+    os.environ.update(EXDBSQL_DATABASE_STORAGE="disk", EXDBSQL_DATABASE_DISK_CACHE="1MB")  # for servers
 if spill_bytes := os.environ.get("EXDBSQL_TEST_SPILL_BYTES"):
     storage_settings.DEFAULT = dataclasses.replace(storage_settings.DEFAULT, spill=int(spill_bytes))
     spilling.UNMEASURED_ROWS = 0

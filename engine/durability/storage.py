@@ -20,6 +20,7 @@ from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.redo import Redo, read
 from exdbsql.engine.log.wal import WriteAheadLog
+from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack
@@ -52,9 +53,15 @@ class Storage:
         schema: the start-up schema from which it was created, as SQL.
     """
 
-    def __init__(self, folder: Path, memory_limit: int | None = None, debug: bool = False) -> None:
+    def __init__(
+        self,
+        folder: Path,
+        memory_limit: int | None = None,
+        debug: bool = False,
+        settings: StorageSettings | None = None,
+    ) -> None:
         """Take possession of the folder. Errors are those of :class:`~exdbsql.engine.log.wal.WriteAheadLog`."""
-        self.engine = Database(Dictionary(), memory_limit=memory_limit, debug=debug)
+        self.engine = Database(Dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
         self._log = WriteAheadLog(folder)
         self._checkpoints = Checkpoints(self._log, self.engine, lambda: self._content)
         self.schema = ""
@@ -67,20 +74,21 @@ class Storage:
         memory_limit: int | None = None,
         debug: bool = False,
         seed: Seed | None = None,
+        settings: StorageSettings | None = None,
     ) -> Self:
         """Open the database in a folder, or make one there.
 
         Args:
             folder: where it is kept.
             schema: what the program believes that the definitions are; None: whatever they are.
-            memory_limit, debug: as of the engine.
+            memory_limit, debug, settings: as of the engine.
             seed: the contents of a new database; they are part of its first checkpoint.
 
         Raises:
             ProgrammingError: 42P15, the database was made from another schema, and has others now; names what differs.
             OperationalError: 55006, another process has it open; XX001, its files are damaged; 53100, 58030.
         """
-        storage = cls(folder, memory_limit, debug)
+        storage = cls(folder, memory_limit, debug, settings)
         try:
             if storage._log.is_new:
                 storage._found(schema or Dictionary(), seed)

@@ -22,6 +22,7 @@ from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
 from exdbsql.engine.placement.placement import Placement
+from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
@@ -98,7 +99,14 @@ class EngineState:
         *("placement", "prune_wanted", "recent", "redo", "installing", "sequences", "snapshots", "unpruned"),
     )
 
-    def __init__(self, dictionary: Dictionary, node_id: int, memory_limit: int | None, debug: bool) -> None:
+    def __init__(
+        self,
+        dictionary: Dictionary,
+        node_id: int,
+        memory_limit: int | None,
+        debug: bool,
+        settings: StorageSettings | None,
+    ) -> None:
         self.dictionary = Dictionary(next_table_id=dictionary.next_table_id)
         self.tables: PersistentMap[str, TableStore] = PersistentMap()
         self.in_force: Definitions | None = Definitions(self.dictionary, self.tables)
@@ -121,7 +129,7 @@ class EngineState:
         self.memory_limit = memory_limit
         self.memory_used = self.memory_ceiling = 0
         self.allowed_growth: int | None = None
-        self.placement = Placement(self)
+        self.placement = Placement(self, settings)
         self.disk = Disk(memory_bytes=self.placement.settings.cache_bytes(memory_limit))
         self.disk.is_committing = self.commit_lock.locked
         self.row_ids = RowIds()

@@ -22,6 +22,7 @@ from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import load
 from exdbsql.engine.log.wal import refuse_unfinished_restore
+from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.disk_sync import sync_folder
 from exdbsql.schema.errors import OperationalError
@@ -68,9 +69,11 @@ class StagedBackup:
     node_id: int
     is_removed: bool = False
 
-    def standalone_engine(self, memory_limit: int | None, debug: bool) -> Engine:
+    def standalone_engine(
+        self, memory_limit: int | None, debug: bool, settings: StorageSettings | None = None
+    ) -> Engine:
         """Load everything into a new engine."""
-        engine = Engine(Dictionary(), memory_limit=memory_limit, debug=debug)
+        engine = Engine(Dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
         load(engine, whole_image(self.backup, self.node_id))
         engine.row_ids.follow(engine.tables.values())
         return engine

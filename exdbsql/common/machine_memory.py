@@ -37,6 +37,14 @@ def budget_bytes(share: str) -> int | None:
     return None if total is None else max(total * number // 100, MIN_BUDGET_BYTES)
 
 
+def size_bytes(size: str) -> int:
+    """The bytes of a size such as "64MB". Other text and 0 raise ValueError."""
+    found = re.fullmatch(r"([1-9][0-9]{0,8}) ?(MB|GB|TB)", size)
+    if found is None:
+        raise ValueError(f'expected a size such as "64MB" or "2GB", not {size!r}')
+    return int(found[1]) * _UNITS[found[2]]
+
+
 def usable_bytes(root: Path = Path("/")) -> int | None:
     """The least of the physical memory and the limits of the process's control groups, or None if all are unknown."""
     limits = []

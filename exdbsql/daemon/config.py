@@ -40,11 +40,13 @@ from exdbsql.cluster.parameters import (
     check_secret,
 )
 from exdbsql.common.address import DEFAULT_HTTP_ADDRESS, Address, check_host_name, parse_address
-from exdbsql.common.machine_memory import budget_bytes
+from exdbsql.common.machine_memory import budget_bytes, size_bytes
 from exdbsql.daemon.environment import apply_overrides
+from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import decode_file
 from exdbsql.schema.errors import InterfaceError, InvalidParameterError
+from exdbsql.schema.model.table import StorageOption
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -64,6 +66,11 @@ def _checked(text: str, lowest_port: int) -> Address:
         return parse_address(text, lowest_port=lowest_port)
     except InterfaceError as error:
         raise ValueError(error.message) from None
+
+
+def _size(text: str) -> str:
+    size_bytes(text)
+    return text
 
 
 def _share_of_memory(text: str) -> str:
@@ -88,7 +95,15 @@ class DatabaseSection(_Section):
     is_disk: bool = False
     memory: Annotated[str, AfterValidator(_share_of_memory)] | None = None
     db_segment_size: int = Field(default=0, ge=0)
+    storage: StorageOption = "auto"
+    table_budget: Annotated[str, AfterValidator(_size)] | None = None
+    disk_cache: Annotated[str, AfterValidator(_size)] | None = None
     is_debug: bool = False
+
+    def storage_settings(self) -> StorageSettings:
+        """The keys about the place of tables."""
+        budget, cache = (None if size is None else size_bytes(size) for size in (self.table_budget, self.disk_cache))
+        return StorageSettings(self.storage, budget, cache)
 
 
 class SqlSection(_Section):

@@ -258,6 +258,7 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
         None if section.state_dir is None else config.resolve(section.state_dir),
         section.db_segment_size or (budget and row_limit(budget)),
         section.is_debug,
+        section.storage_settings(),
         **({} if cluster is None else {"start_timeout_s": START_TIMEOUT_S}),
     )
     if budget is not None:

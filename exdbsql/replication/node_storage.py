@@ -55,6 +55,7 @@ from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.redo import Redo, changes_to_wire, read
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog, is_left
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.replication.pieces import read_slices
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.replication.discarded_rows import save_replicated, write_script
@@ -123,6 +124,7 @@ class NodeStorage:
         debug: bool = False,
         seed: Seed | None = None,
         reader: LogReader | None = None,
+        settings: StorageSettings | None = None,
     ) -> None:
         """Open the folder, or make it; `bind`, the cluster's node, and `start` have to follow.
 
@@ -130,7 +132,7 @@ class NodeStorage:
             folder: of this node alone.
             node_id: its id.
             schema: what the program believes that the definitions are.
-            memory_limit, debug: as of the engine.
+            memory_limit, debug, settings: as of the engine.
             seed: its rows of LOCAL tables are part of the first checkpoint of a new node.
             reader: reads an existing folder instead of opening it. `start` must not be called.
 
@@ -140,7 +142,7 @@ class NodeStorage:
         self.is_starting = True
         self._node_id = node_id
         self._log = reader or WriteAheadLog(folder, NODE_FORMAT)
-        self.engine = Engine(Dictionary(), memory_limit=memory_limit, debug=debug)
+        self.engine = Engine(Dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
         self._checkpoints = Checkpoints(self._log, self.engine, self._content_if_alone, self._saves_disk)
         self._saved_tables: frozenset[int] | None = None
         self._temporary_folder = folder if reader is None else Path(gettempdir())
