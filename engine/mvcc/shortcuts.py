@@ -12,6 +12,7 @@ A *cache* holds lists that readers share and must not modify. `room` is the numb
 from collections.abc import Callable, Hashable, Sequence
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.batches import LARGEST_BATCH
 from exdbsql.engine.mvcc.generated_code import indented
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.sorted_set import Bound
@@ -39,6 +40,13 @@ class Shortcuts:
         """Lines that set ``key`` to the only key of a value or None, or else run `several` with the list ``keys``."""
         found = [f"keys = {index}.store.lookup({index}, ({value},))", "key = keys[0] if keys else None"]
         return [*found, "if len(keys) > 1:", *indented(several)]
+
+    def batch_rows(self) -> int:
+        """How many rows a reader should fetch at a time, at most."""
+        return LARGEST_BATCH
+
+    def count_at(self, snapshot: int) -> int | None:
+        """Return the number of rows at a snapshot, or None if only a scan can tell."""
 
     def scan_short(self, offset: int, limit: int, snapshot: int) -> dict[Key, Row] | None:
         """Return some of the first committed rows, in the order of `Storage.rows_at`."""

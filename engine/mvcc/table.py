@@ -315,6 +315,10 @@ class TableStore(Shortcuts, Storage):
     def count(self) -> int:
         return len(self._rows)
 
+    def count_at(self, snapshot: int) -> int | None:
+        count = self.count()
+        return count if self.changed_at <= snapshot else None
+
     def version_count(self) -> int:
         return len(self._chains)
 

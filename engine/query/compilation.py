@@ -16,6 +16,7 @@ from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.change_steps import assigned_columns
+from exdbsql.engine.query.codegen.disk_reads import scanned_stores
 from exdbsql.engine.query.codegen.function import compile_on_demand, compile_statement, compile_stream
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_binding, compile_read
 from exdbsql.engine.query.functions.reals import with_shortest_reals
@@ -30,7 +31,7 @@ from exdbsql.engine.query.parser.literal_lists import Layout
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.prepared import Bound, FreshPlan, PreparedStatement, ResultColumn
 from exdbsql.engine.query.questions import Execution
-from exdbsql.engine.query.rules.streaming import bounding_tables, may_stream, unbounded_columns
+from exdbsql.engine.query.rules.streaming import bounding_tables, may_stream, unbounded_columns, wide_columns
 from exdbsql.engine.query.runtime.row_locks import with_row_locks
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter
@@ -116,6 +117,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
     calls_volatile = any(routine.volatility == "volatile" for routine in routines)
     returns_rows = bound.query is not None or bound.columns
+    is_query = bound.kind == "select" and not bound.changes
     statement = PreparedStatement(
         kind=bound.kind,
         columns=tuple(map(_result_column, bound.columns)) if returns_rows else None,
@@ -139,8 +141,11 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         read=read,
         stream=stream,
         on_demand=fast_path(_on_demand, first, variants, database),
+        spooling=Lazy(lambda: variants.spooling) if variants else first.spooling,
+        scanned_stores=scanned_stores(bound, database) if is_query and not locked_tables(context) else (),
         bounding_stores=fast_path(_bounding_stores, bound, database),
         unbounded_columns=Lazy(partial(unbounded_columns, bound)),
+        wide_columns=Lazy(partial(wide_columns, bound)),
         table_locks=Lazy(
             partial(_table_locks, bound, [*context.tables.values()], locked_tables(context), database.dictionary)
         ),
@@ -189,6 +194,7 @@ class _VariantCompiler(NamedTuple):
             self.lazy(_read_fast_path, bound, placeholders, context.slots, len(context.literals), database),
             self.lazy(_stream, bound, database),
             self.lazy(compile_on_demand, bound, database),
+            self.lazy(_spooling, bound, database),
             _plan_bytes(self.source.text, function.length, values),
         )
 
@@ -278,6 +284,10 @@ def _plan_bytes(sql: str, source_length: int, values: int) -> int:
 def _stream(bound: BoundStatement, database: Catalog) -> Run | None:
     run = compile_stream(bound, database) if may_stream(bound, database.dictionary) else None
     return run and with_shortest_reals(run, [column.type for column in bound.columns], is_lazy=True)
+
+
+def _spooling(bound: BoundStatement, database: Catalog) -> Run:
+    return compile_statement(bound, database, spills=True, spools=True).call
 
 
 def _stream_of_variants(variants: Variants, bound: BoundStatement, database: Catalog) -> Run | None:

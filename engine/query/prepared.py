@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -24,6 +24,7 @@ from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bin
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
 from exdbsql.engine.query.variants import Run
 from exdbsql.engine.txn.routine_host import RoutineCall
+from exdbsql.engine.txn.table_scan import reads_disk
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
@@ -76,8 +77,11 @@ class PreparedStatement:
         read: the fast path of a small query.
         stream: the streaming form of a query, which returns an iterator, or None if this execution must run whole.
         on_demand: the same for a query with effects. An `OpenQuery` runs it.
+        spooling: like `call`, for a query with `scanned_stores`. A large result is a `RowFile`.
+        scanned_stores: for a query that neither changes nor locks rows, the tables of which it may read many.
         bounding_stores: for a query, tables whose cross product is about as large as its result at most.
         unbounded_columns: for a query, the positions at which it may build values of any size.
+        wide_columns: the positions at which it may read such values.
         table_locks: the weak locks that it takes.
         batch: the change for many rows of parameters, if it has such a form.
         is_short: whether it finishes quickly and never blocks.
@@ -110,8 +114,11 @@ class PreparedStatement:
     read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
     stream: Lazy[Run] = field(repr=False, default_factory=Lazy)
     on_demand: Lazy[Run] = field(repr=False, default_factory=Lazy)
+    spooling: Lazy[Run] = field(repr=False, default_factory=Lazy)
+    scanned_stores: Sequence[TableStore] = field(repr=False, default=())
     bounding_stores: Lazy[list[TableStore]] = field(repr=False, default_factory=Lazy)
     unbounded_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
+    wide_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
     batch: Lazy[Batch] = field(repr=False, default_factory=Lazy)
     is_restartable: Lazy[bool] = field(repr=False, default_factory=Lazy)
@@ -129,6 +136,17 @@ class PreparedStatement:
     def source(self) -> str:
         """The generated Python."""
         return deeply(self.listing)
+
+    def reads_disk(self, txn: Transaction) -> bool:
+        """Whether it is a query that may read many rows from disk."""
+        for store in self.scanned_stores:  # noqa: SIM110  # a generator would slow down every query
+            if reads_disk(txn, store):
+                return True
+        return False
+
+    def spool(self, txn: Transaction, params: tuple[Any, ...]) -> Any:
+        """Like `call`, but a large result from tables on disk is a `RowFile`."""
+        return ((self.reads_disk(txn) and self.spooling.get()) or self.call)(txn, params)
 
     def run(self, txn: Transaction, params: tuple[Any, ...]) -> list[tuple[Any, ...]] | int:
         """Execute the statement and return its rows, or the count of changed rows if it has no result columns.

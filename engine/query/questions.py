@@ -45,8 +45,10 @@ _TESTED_ROWS: Final = 30
 
 # An answer is rounded by looking up its bit length.
 EXACT: Final = (0, 1)
-SIZE_CLASSES: Final = tuple(max(0, bits - SMALL_TABLE.bit_length() + 2) // 2 for bits in range(65))
-"""Table sizes differ if they are about a factor of 4 apart."""
+_DISK_BITS: Final = 64
+_SIZES: Final = tuple(max(0, bits - SMALL_TABLE.bit_length() + 2) // 2 for bits in range(65))
+SIZE_CLASSES: Final = (*_SIZES, *(_DISK_BITS + size for size in _SIZES[1:]))
+"""Table sizes differ if they are about a factor of 4 apart, or if one table is on disk."""
 COUNT_CLASSES: Final = tuple(max(0, bits - 3) // 3 for bits in range(65))
 """Other numbers are below 32, 256, 2,048 and so on."""
 FINE_CLASSES: Final = tuple(bits // 2 for bits in range(65))
@@ -89,9 +91,21 @@ class ColumnLookup:
 
 
 def table_size(store: TableStore) -> Ask:
-    """How many rows has a table? Each write of the transaction counts as a new row."""
-    count = store.count
-    return lambda txn, buffers, p: count() + len(buffers[store].writes) if store in buffers else count()
+    """How many rows has a table, and where? Each write of the transaction counts as a new row.
+
+    One number has both answers, because each further question would cost time in every execution.
+    """
+
+    def ask(txn: Any, buffers: Buffers, p: Sequence[Any]) -> int:
+        rows = store.count() + len(buffers[store].writes) if store in buffers else store.count()
+        return (rows + 1) << _DISK_BITS if store.is_on_disk else rows
+
+    return ask
+
+
+def rows_and_place(size: int) -> tuple[int, bool]:
+    """The number of rows in an answer of `table_size`, and whether they are on disk."""
+    return ((size >> _DISK_BITS) - 1, True) if size >> _DISK_BITS else (size, False)
 
 
 def truth(condition: Expr, catalog: Catalog) -> Ask:

@@ -106,11 +106,17 @@ class DatabaseStatistics:
 
     def row_count(self, name: str) -> int:
         """How many rows a table has now."""
+        return self._size(name)[0]
+
+    def is_on_disk(self, name: str) -> bool:
+        """Whether a table is on disk now. That is a part of the question of `row_count`."""
+        return self._size(name)[1] if name in self.asked else self.database.tables[name].is_on_disk
+
+    def _size(self, name: str) -> tuple[int, bool]:
         if name not in self.asked:
             ask = questions.table_size(self.database.tables[name])
             self.asked[name] = Question(ask, SIZE_CLASSES), ask(*self.execution or (None, {}, ()))
-        count: int = self.asked[name][1]
-        return count
+        return questions.rows_and_place(self.asked[name][1])
 
     def truth(self, condition: Expr) -> bool | None:
         """See `Statistics.truth`. A setting can change while the statement runs, so it is not read."""

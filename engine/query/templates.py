@@ -89,6 +89,7 @@ def _with_parameters(
         call=arranging(sample.call),
         stream=Lazy(lambda: arranging(sample.stream.get())),
         on_demand=Lazy(lambda: arranging(sample.on_demand.get())),
+        spooling=Lazy(lambda: arranging(sample.spooling.get())),
         read=Lazy(),
         batch=Lazy(),
     )

@@ -23,7 +23,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.lazy import Lazy
-from exdbsql.engine.query.questions import EXACT, UNANSWERED, Buffers, Execution, Question, table_size
+from exdbsql.engine.query.questions import EXACT, UNANSWERED, Buffers, Execution, Question, rows_and_place, table_size
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
 Asked = Mapping[Hashable, tuple[Question, Any]]
@@ -47,6 +47,7 @@ class Variant:
     read: Lazy[ReadFastPath]
     stream: Lazy[Run]
     on_demand: Lazy[Run]
+    spooling: Lazy[Run]
     size_bytes: int
 
 
@@ -130,6 +131,11 @@ class Variants:
         """Run the form for an `OpenQuery`. `first` is that of the first plan."""
         return (self.choose(txn, values).on_demand.get() or first)(txn, values)
 
+    def spooling(self, txn: Any, values: tuple[Any, ...]) -> Any:
+        """Run the form whose result may be a file."""
+        variant = self.choose(txn, values)
+        return (variant.spooling.get() or variant.call)(txn, values)
+
     def read(self, bind: Callable[..., Any], literals: Any, parameters: Any, snapshot: int, own: Any) -> Any:
         """Run the fast path of a known variant, or return None. It has no session, so it never plans."""
         if not self._may_read or (values := bind(literals, parameters)) is None:
@@ -171,7 +177,7 @@ class Variants:
             node = node.branches.get(answers) or node.nearest(answers)
         if isinstance(node, Variant):
             return node
-        if sum(table_size(store)(*execution) for store in self._stores) >= _FALLBACK_ROWS:
+        if sum(rows_and_place(table_size(store)(*execution))[0] for store in self._stores) >= _FALLBACK_ROWS:
             planned = self._replan(execution, self.plans)
             return planned[0] if planned else self._first
         fallback = self._fallback = self._fallback or self._planned(None)[0]

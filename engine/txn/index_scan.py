@@ -1,28 +1,43 @@
 """Reads a whole index range from the batches of a store."""
 
-from collections.abc import Iterable, Iterator
-from itertools import chain, filterfalse
+from collections.abc import Callable, Iterable, Iterator
+from itertools import chain, filterfalse, islice
 from operator import itemgetter
 from typing import Any
 
-from exdbsql.engine.mvcc.batches import FIRST_BATCH, GROWTH, LARGEST_BATCH, rows_of_keys
+from exdbsql.engine.mvcc.batches import FIRST_BATCH, GROWTH, rows_of_keys
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import TOP
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.storage import View
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.table_scan import reads_disk
+from exdbsql.schema.base.preemption import yielding
 
 
 def read_whole(txn: View, index: Index, start: Bound, stop: Bound) -> Iterable[Any] | None:
     """Return the rows that `scan` reads, in any order, or None if the store does not list their keys."""
     store, snapshot = index.store, txn.snapshot
     keys = store.list_keys(index, start, stop, snapshot)
-    if keys is None:
+    if keys is None or reads_disk(txn, store):
         return None
     overlay = txn.by_table.get(store)
     if overlay is None:
         return rows_of_keys(store, keys, snapshot)
     own = overlay.first_rows(index, ALL_GROUPS, start, stop, False, len(overlay.writes))
     return chain(rows_of_keys(store, list(filterfalse(overlay.writes.__contains__, keys)), snapshot), own)
+
+
+def by_keys(get_many: Callable[..., list[Any]], store: TableStore, keys: Iterable[Any]) -> Iterator[Any]:
+    """Call `Reads.get_many`, or its form for items, for one batch of keys at a time."""
+    rest = iter(yielding(keys))
+    while batch := list(islice(rest, store.batch_rows())):
+        yield from get_many(store, batch)
+
+
+def by_values(seek: Callable[..., Iterable[Any]], index: Index, values: Iterable[Any]) -> Iterator[Any]:
+    """Call `Reads.seek`, or its form for items, for one value at a time."""
+    return chain.from_iterable(seek(index, value) for value in yielding(values))
 
 
 def scan(txn: View, index: Index, near: Bound, far: Bound, reverse: bool, with_keys: bool) -> Iterator[Any]:
@@ -35,7 +50,7 @@ def scan(txn: View, index: Index, near: Bound, far: Bound, reverse: bool, with_k
             yield found
             if near is None:
                 return
-            wanted = min(wanted * GROWTH, LARGEST_BATCH)
+            wanted = min(wanted * GROWTH, index.store.batch_rows())
 
     return chain.from_iterable(batches(near))
 
@@ -73,4 +88,4 @@ def scan_mixed(
         else:
             yield from scan_mixed(txn, index, before, after, fixed + 1, reverse, with_keys)
             near = before if backwards else after
-        size = min(2 * size, LARGEST_BATCH)
+        size = min(2 * size, index.store.batch_rows())

@@ -8,7 +8,7 @@ from itertools import chain, filterfalse, islice
 from operator import countOf, itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.batches import FIRST_BATCH
+from exdbsql.engine.mvcc.batches import FIRST_BATCH, batches_of
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.inverted_scan import Branch
 from exdbsql.engine.mvcc.keys import AFTER, canonical
@@ -18,12 +18,14 @@ from exdbsql.engine.mvcc.storage import NEWEST, View
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import ROWS, Key, Row
 from exdbsql.engine.txn.index_scan import (
+    by_keys,
     read_whole,
     scan,
     scan_mixed,
 )
 from exdbsql.engine.txn.old_searches import search_old
-from exdbsql.engine.txn.table_scan import TableScan, is_large
+from exdbsql.engine.txn.table_scan import StreamingScan, TableScan, is_large, reads_disk
+from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 
@@ -75,17 +77,23 @@ class Reads(View):
         rows = store.get_many(keys, self.snapshot)
         return list(map(self.by_table[store].writes.get, keys, rows)) if store in self.by_table else rows
 
-    def rows(self, store: TableStore) -> Sequence[Row]:
-        """All rows, in no particular order."""
-        return list(self._merged(store).values())
+    def rows(self, store: TableStore) -> Collection[Row]:
+        """All rows, in no particular order. Those of a table on disk are read on demand."""
+        rows = self._merged(store).values()
+        return rows if store.is_on_disk else list(rows)
 
     def scan(self, store: TableStore) -> Sequence[Row]:
         """Like `rows`, in a list that may be shared and must never be modified."""
         lists = self._lists(store, (ROWS,))
         return list(self._merged(store).values()) if lists is None else lists[0]
 
-    def scan_in_batches(self, store: TableStore) -> Iterable[Row]:
-        """Like `scan`, but it makes no copy of the table where there is no cached list."""
+    def scan_in_batches(
+        self, store: TableStore, columns: frozenset[int] | None = None, keyed: bool = False
+    ) -> Iterable[Row]:
+        """Like `scan`, but it makes no copy of the table where there is no cached list. See `StreamingScan`."""
+        if keyed or reads_disk(self, store):
+            self.record_scan(store)
+            return StreamingScan(self, store, columns, keyed)
         lists = self.cached_lists(store, ROWS)
         return TableScan(self, store) if lists is None else lists[0]
 
@@ -137,11 +145,15 @@ class Reads(View):
 
     def count(self, store: TableStore) -> int:
         """How many rows there are."""
-        number, overlay = store.count(), self.by_table.get(store)
-        if overlay is not None:
-            number += store.get_many(overlay.writes).count(None) - countOf(overlay.writes.values(), None)
-        if store.changed_at <= self.snapshot:
-            return number
+        known, overlay = store.count_at(self.snapshot), self.by_table.get(store)
+        if known is not None:
+            for writes in () if overlay is None else batches_of(overlay.writes):
+                known += store.get_many(writes, self.snapshot).count(None) - countOf(writes.values(), None)
+                if preempted:
+                    give_way()
+            return known
+        if reads_disk(self, store):
+            return sum(1 for _ in StreamingScan(self, store, frozenset(), False))
         return sum(map(len, TableScan(self, store).batches())) if is_large(store) else len(self._merged(store))
 
     def _merged(self, store: TableStore) -> Mapping[Key, Row]:
@@ -154,9 +166,10 @@ class Reads(View):
         """
         return index.store.seek(self, index, value, False)
 
-    def seek_items(self, index: Index, value: Any) -> list[tuple[Key, Row]]:
+    def seek_items(self, index: Index, value: Any) -> Iterable[tuple[Key, Row]]:
         """As `seek`, with the keys."""
-        return [*index.store.seek(self, index, value, True)]
+        items = index.store.seek(self, index, value, True)
+        return items if index.store.is_on_disk else [*items]
 
     def seek_many(self, index: Index, values: Collection[Any]) -> list[Row]:
         """As `seek`, for several distinct values."""
@@ -174,7 +187,7 @@ class Reads(View):
             return list(zip(keys, store.get_many(keys, self.snapshot), strict=True))
         return [item for value in values for item in store.seek(self, index, value, True)]
 
-    def search(self, store: TableStore, branches: Sequence[Branch], most: int, with_keys: bool) -> list[Any] | None:
+    def search(self, store: TableStore, branches: Sequence[Branch], most: int, with_keys: bool) -> Iterable[Any] | None:
         """Rows, or items, that include all matches in inverted indexes. None if there may be more than `most`."""
         if self.snapshot < store.changed_at < NEWEST:
             keys = search_old(self, store, branches, most, self._database.head[0])
@@ -182,6 +195,8 @@ class Reads(View):
             keys = store.search(branches, self.snapshot, self.by_table.get(store), most)
         if keys is None:
             return None
+        if store.is_on_disk and len(keys) > store.batch_rows():
+            return by_keys(self.get_many_items if with_keys else self.get_many, store, keys)
         rows = Reads.get_each(self, store, keys)
         if with_keys:
             return [item for item in zip(keys, rows, strict=True) if item[1]]
@@ -232,7 +247,7 @@ class Reads(View):
                     return short
                 if any_order and self._is_frequent(index, prefix):
                     position, value = index.positions[0], canonical(prefix[0])
-                    return (row for row in self.scan(store) if row[position] == value)
+                    return (row for row in self.scan_in_batches(store) if row[position] == value)
             if nulls and prefix and low_inclusive and high_inclusive and not order.may_be_nan:
                 start: Bound = (prefix, False)
                 stop: Bound = (prefix + AFTER, False)
@@ -255,6 +270,8 @@ class Reads(View):
             short = store.read_short(index, ALL_GROUPS, start, stop, backwards, limit, self.snapshot, self.by_table)
             if short is not None:
                 return short
+        if limit and limit > FIRST_BATCH and store.is_on_disk and limit > store.batch_rows():
+            return islice(scan(self, index, start, stop, backwards, with_keys), limit)
         size = limit or FIRST_BATCH
         found, rest = store.read_range(self, index, start, stop, backwards, with_keys, size, limit is not None)
         if limit is not None:

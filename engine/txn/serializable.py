@@ -12,7 +12,7 @@ SERIALIZABLE transaction is open.
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_scan import Branch
@@ -28,6 +28,8 @@ from exdbsql.schema.model.table import TableKind
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
 
+MOST_DISK_KEYS: Final = 100_000
+"""After so many rows from indexes, all of a table on disk counts as read."""
 
 Changed = Sequence[tuple[TableStore, Mapping[Key, Row | None]]]
 
@@ -159,7 +161,7 @@ class SerializableTransaction(Transaction):
         """Record that a result depends on all rows of a table."""
         self._reads_of(store).read_all()
 
-    def rows(self, store: TableStore) -> Sequence[Row]:
+    def rows(self, store: TableStore) -> Collection[Row]:
         """All rows, in no particular order."""
         self._reads_of(store).read_all()
         return super().rows(store)
@@ -194,9 +196,10 @@ class SerializableTransaction(Transaction):
         self._reads_of(store).read_all()
         return super().count(store)
 
-    def seek(self, index: Index, value: Any) -> list[Row]:
+    def seek(self, index: Index, value: Any) -> Iterable[Row]:
         """Rows whose key in `index` equals `value`."""
-        return [row for _, row in self.seek_items(index, value)]
+        items = self.seek_items(index, value)
+        return [row for _, row in items] if type(items) is list else (row for _, row in items)
 
     def seek_many(self, index: Index, values: Collection[Any]) -> list[Row]:
         """As `seek`, for several values."""
@@ -206,17 +209,19 @@ class SerializableTransaction(Transaction):
         """As `seek_items`, for several values."""
         return [item for value in values for item in self.seek_items(index, value)]
 
-    def seek_items(self, index: Index, value: Any) -> list[tuple[Key, Row]]:
+    def seek_items(self, index: Index, value: Any) -> Iterable[tuple[Key, Row]]:
         """As `seek`, with the keys."""
         reads = self._reads_of(index.store)
         if reads.whole:
             return super().seek_items(index, value)
         reads.values.setdefault(index, set()).add(value)
         items = super().seek_items(index, value)
+        if type(items) is not list:
+            return self._noted(reads, items, index.store)
         reads.keys.update([key for key, _ in items])
         return items
 
-    def search(self, store: TableStore, branches: Sequence[Branch], most: int, with_keys: bool) -> list[Any] | None:
+    def search(self, store: TableStore, branches: Sequence[Branch], most: int, with_keys: bool) -> Iterable[Any] | None:
         """Like `Reads.search`. The whole table counts as read, because other nodes have other terms."""
         self._reads_of(store).read_all()
         return super().search(store, branches, most, with_keys)
@@ -258,17 +263,19 @@ class SerializableTransaction(Transaction):
             bounds: Range = (low, high, low_inclusive, high_inclusive)
             reads.ranges.setdefault(index, {})[bounds] = None
         items = super().range_items(index, low, high, low_inclusive, high_inclusive, reverse, nulls)
-        return self._noted(reads, items)
+        return self._noted(reads, items, index.store)
 
     @staticmethod
-    def _noted(reads: TableReads, items: Iterable[tuple[Key, Row]]) -> Iterable[tuple[Key, Row]]:
-        if reads.whole:
-            yield from items
-            return
-        add = reads.keys.add
-        for item in items:
-            add(item[0])
-            yield item
+    def _noted(reads: TableReads, items: Iterable[tuple[Key, Row]], store: TableStore) -> Iterable[tuple[Key, Row]]:
+        rest, add = iter(items), reads.keys.add
+        if not reads.whole:
+            most = MOST_DISK_KEYS if store.is_on_disk else None
+            for item in islice(rest, most):
+                add(item[0])
+                yield item
+            if most and len(reads.keys) >= most:
+                reads.read_all()
+        yield from rest
 
 
 def check_reads(database: "EngineState", transaction: SerializableTransaction) -> None:

@@ -91,6 +91,7 @@ class SessionValues:
         former: by sequence, earlier values that a re-executed statement has yet to reuse.
         settings: the session's settings, if any. A re-executed statement sees the original ones.
         statement: by sequence, the current statement's values if it may be re-executed; otherwise None.
+        work_memory: the bytes that a statement may take, or None.
     """
 
     __slots__ = (
@@ -106,6 +107,7 @@ class SessionValues:
         "session_user",
         "settings",
         "statement",
+        "work_memory",
     )
 
     def __init__(self) -> None:
@@ -117,6 +119,7 @@ class SessionValues:
         self.locker: RowLocker | None = None
         self.host: RoutineHost | None = None
         self.settings: SessionSettings | None = None
+        self.work_memory: int | None = None
         self.statement: dict[int, list[Any]] | None = None
         self.last_copy: SessionValues | None = None
         self.former: dict[int, Iterator[Any]] = {}
@@ -146,7 +149,7 @@ class SessionValues:
         """
         given = SessionValues()
         given.by_id.update(self.by_id)
-        given.last, given.path = self.last, self.path
+        given.last, given.path, given.work_memory = self.last, self.path, self.work_memory
         given.locker, given.host, given.is_replica = self.locker, self.host, self.is_replica
         given.current_user, given.session_user = self.current_user, self.session_user
         given.settings = None if self.settings is None else self.settings.copy()

@@ -5,6 +5,7 @@ transaction instead, and clears `txn.statement_start` while it runs.
 """
 
 from collections.abc import Callable, Collection, Iterable
+from itertools import islice
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.index import Index
@@ -85,7 +86,10 @@ class StatementStart:
 
 
 class _SharingReader:
-    """Reads the transaction's buffers until they change. Each result is a list, because a write may follow any row."""
+    """Reads the transaction's buffers until they change. Each result is a list, because a write may follow any row.
+
+    A long read of a table on disk uses a copy of the buffers instead.
+    """
 
     def __init__(self, start: StatementStart, txn: Transaction, tables: Collection[str]) -> None:
         self.snapshot = start.snapshot
@@ -105,9 +109,11 @@ class _SharingReader:
                 row = previous[key] if key in previous else store.get(key, self.snapshot)
         return row
 
-    def seek(self, index: Index, value: Any) -> list[Row]:
+    def seek(self, index: Index, value: Any) -> Iterable[Row]:
         """As `Reads.seek`, and like `get` without a copy."""
         store, start = index.store, self._start
+        if store.is_on_disk and _is_long(self._shared.seek(index, value), store):
+            return start.copy(self._txn, self._tables).seek(index, value)
         if not start.has_written(self._tables):
             return list(self._shared.seek(index, value))
         writes = start.few_writes()
@@ -123,9 +129,19 @@ class _SharingReader:
             start, tables = self._start, self._tables
             source = start.copy(self._txn, tables) if start.has_written(tables) else self._shared
             found = getattr(source, name)(*arguments, **options)
-            return found if found is None or name == "count" else list(found)
+            if found is None or name in ("count", "scan_in_batches"):  # That scan copies the writes.
+                return found
+            store = getattr(arguments[0], "store", arguments[0])
+            if isinstance(found, list) or not store.is_on_disk:
+                return list(found)
+            first = list(islice(found, most := store.batch_rows()))
+            return first if len(first) < most else getattr(start.copy(self._txn, tables), name)(*arguments, **options)
 
         return read
+
+
+def _is_long(rows: Iterable[Row], store: TableStore) -> bool:
+    return next(islice(rows, store.batch_rows(), None), None) is not None
 
 
 def with_statement_start(call: Run) -> Run:

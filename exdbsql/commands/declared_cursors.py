@@ -16,7 +16,7 @@ from time import time
 from typing import Final
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.result_rows import ResultRows
+from exdbsql.commands.result_rows import FilePages, ResultRows
 from exdbsql.common.result import Answer, Parameters, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
@@ -213,7 +213,9 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
     shape, first, _, more = session.open_query(statement.query, statement.parameters)
     backward = statement.scroll is not False
     rows = ResultRows(first or [], more, session.history_bytes if backward else 0)
-    if statement.scroll and more is not None:
+    if isinstance(more, FilePages):
+        rows = ResultRows.complete(more.rows)
+    elif statement.scroll and more is not None:
         session.run_cancellable(rows.load, ALL, ALL)
     block.cursors[statement.name] = OpenCursor(
         statement.text, shape, rows, backward, statement.hold, block.autocommitting, statement.is_binary

@@ -1,11 +1,12 @@
 """Gives cursors and portals access by position to a result that may arrive in batches."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, cast
 
 from exdbsql.common.result import NextPage, Row
 from exdbsql.engine.query.open_query import OpenQuery
+from exdbsql.engine.query.runtime.spilling.row_file import RowFile
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types.value_size import memory_size
@@ -24,6 +25,21 @@ class OnDemand:
         return self.fetch(self.query, count) if self.query.has_more else None
 
 
+@dataclass(slots=True)
+class FilePages:
+    """The `NextPage` of a complete result in a temporary file."""
+
+    rows: Sequence[Row]
+    position: int = 0
+
+    def __call__(self) -> list[Row] | None:
+        page = self.rows.page(self.position) if isinstance(self.rows, RowFile) else []
+        self.position += len(page)
+        if not page:
+            self.rows = ()  # frees the file
+        return page or None
+
+
 class ResultRows:
     """The rows of a result. Its length counts those that have been computed.
 
@@ -39,6 +55,11 @@ class ResultRows:
 
     def __init__(self, rows: list[Row], more: NextPage | None = None, history_bytes: int | None = 0) -> None:
         self.kept, self.start, self.more, self._room = rows, 0, more, history_bytes
+
+    @classmethod
+    def complete(cls, rows: Sequence[Row]) -> "ResultRows":
+        """A result that has all its rows, possibly in a file. Without `more`, `kept` is only read."""
+        return cls(cast(list[Row], rows))
 
     def __len__(self) -> int:
         return self.start + len(self.kept)

@@ -5,16 +5,18 @@ requests to the pool (:mod:`.executors`).
 """
 
 import itertools
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from functools import partial
 from time import thread_time
 from typing import Any, Final
 
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
+from exdbsql.commands.result_rows import FilePages
 from exdbsql.common.interface import IDLE, OPEN
 from exdbsql.common.pages import MIN_ROWS, pack_columns, suits_columns
 from exdbsql.common.result import Answer, Row
+from exdbsql.engine.query.runtime.spilling.row_file import RowFile
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FAILED, LENGTH, NAMED, NOT_LOGGED, OK, pack_shape
 from exdbsql.protocol.remote_calls import serve_call
@@ -66,7 +68,7 @@ class RequestHandler:
         self._told: Mapping[str, str] | None = {}
         self._notices: list[str] = []
         self._frame_limit = frame_limit
-        self._results: dict[int, tuple[list[Row], int]] = {}
+        self._results: dict[int, tuple[Sequence[Row], int]] = {}
         self._quick_result = 0
         """The result whose last page was small and quickly encoded. The event loop encodes its next page."""
         self._result_ids = itertools.count(1)
@@ -295,7 +297,8 @@ class RequestHandler:
 
     def _answer(self, answer: Answer, page_rows: int) -> list[Any]:
         """Shape, count, the first page, and the id under which the rest can be had (0: there is no rest)."""
-        shape, rows, count, _ = answer
+        shape, first, count, more = answer
+        rows = more.rows if isinstance(more, FilePages) else first
         if rows is None:
             return [messages.shape_to_wire(shape), count, None, 0]
         page, end = self._page(rows, 0, page_rows)
@@ -305,7 +308,7 @@ class RequestHandler:
             self._keep(result_id, rows, end)
         return [messages.shape_to_wire(shape), count, page, result_id]
 
-    def _keep(self, result_id: int, rows: list[Row], position: int) -> None:
+    def _keep(self, result_id: int, rows: Sequence[Row], position: int) -> None:
         if len(self._results) >= MAX_OPEN_RESULTS:
             del self._results[next(iter(self._results))]
         self._results[result_id] = rows, position
@@ -331,14 +334,14 @@ class RequestHandler:
         return [page, end >= len(rows)]
 
     def _page(
-        self, rows: list[Row], start: int, page_rows: int, *, is_in_loop: bool = False
+        self, rows: Sequence[Row], start: int, page_rows: int, *, is_in_loop: bool = False
     ) -> tuple[bytes | list[bytes], int]:
         """Packed rows from `start`, as many as asked for and as fit into half a frame, and where they end."""
         wanted = min(abs(page_rows) or 1, MAX_PAGE_ROWS)
         limit = self._frame_limit // 2
         room = min(limit, FEW_BYTES) if is_in_loop else limit
         while True:
-            part = rows[start : start + wanted]
+            part = rows.page(start)[:wanted] if isinstance(rows, RowFile) else rows[start : start + wanted]
             if len(part) > 1 and not rows_fit(part, room):  # rows that share a value take far more when packed
                 wanted = len(part) // 2
                 continue

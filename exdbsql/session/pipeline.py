@@ -16,8 +16,10 @@ from typing import Any, Final
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
+from exdbsql.commands.result_rows import FilePages
 from exdbsql.common.cancellation import BUSY
 from exdbsql.common.result import Answer, Parameters
+from exdbsql.engine.query.runtime.spilling.row_file import RowFile
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
@@ -243,8 +245,11 @@ class Pipeline:
             except NeedsTypedPlan:
                 planned, values = self._bind(call, planned, parameters)
             run, running.command = planned.run, planned.shape.kind
-            if not (planned.writes or planned.is_short) and self.streams.is_enabled:
-                run = partial(self.streams.start, planned)
+            if not planned.is_short:
+                if self.streams.is_enabled and not planned.writes:
+                    run = partial(self.streams.start, planned)
+                elif planned.statement.scanned_stores:
+                    run = planned.spool
             if self.streams.demand is not None and planned.shape.kind == "SELECT" and not self._block.modes.replays:
                 run = partial(self.streams.open, planned, run)
             outcome = self._execute(planned, run, values, call)
@@ -252,6 +257,9 @@ class Pipeline:
             running.thread, running.command = BUSY, ""
         if not planned.gives_rows:
             return planned.shape, None, outcome, None
+        if type(outcome) is RowFile:
+            pages = FilePages(outcome)
+            return planned.shape, pages(), len(outcome), pages
         if type(outcome) is tuple:
             first, more = outcome
             return planned.shape, first, len(first), None if self._block.autocommitting else more

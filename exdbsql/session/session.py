@@ -476,6 +476,7 @@ class Session:
         memory_bytes = memory_kb * 1024 or self._database.watch.default_work_memory(self.engine.memory_limit)
         limits = Limits(timeout_ms / 1000 if timeout_ms else None, memory_bytes)
         self._database.watch.set(self._running, limits)
+        self.block.given_values.work_memory = memory_bytes
         self.history_bytes = memory_bytes if self._database.watch.budget is None else HISTORY_BYTES
 
     def notice(self, text: str, level: str = "") -> None:

@@ -10,7 +10,7 @@
 A query with effects instead runs whole, or as an `OpenQuery` if a cursor or a portal limits its rows.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from decimal import getcontext
 from itertools import islice
 from time import perf_counter
@@ -38,12 +38,11 @@ BATCH_ROWS: Final = 2000
 """A batch ends after so many rows. READ COMMITTED can repeat a query only if it is complete by then."""
 
 _BATCH_BYTES: Final = 2 * 2**20
-"""A batch also ends when the query has built values of this size for it."""
+"""A batch also ends when the query has built values of this size for it, or has read them from disk."""
 
 
-def _take_batch(rows: Iterator[Row], planned: PlannedStatement) -> tuple[list[Row], bool]:
+def _take_batch(rows: Iterator[Row], measured: Sequence[int]) -> tuple[list[Row], bool]:
     """The next rows, and whether more may follow. Each row is measured, because it may be far wider than the last."""
-    measured = planned.statement.unbounded_columns.get()
     if not measured:
         batch = list(islice(rows, BATCH_ROWS))
         return batch, len(batch) == BATCH_ROWS
@@ -80,10 +79,15 @@ class RowStream:
     """
 
     def __init__(
-        self, guard: ConcurrencyGuard, planned: PlannedStatement, pin: SnapshotPin, rows: Iterator[Row]
+        self,
+        guard: ConcurrencyGuard,
+        planned: PlannedStatement,
+        pin: SnapshotPin,
+        rows: Iterator[Row],
+        measured: Sequence[int],
     ) -> None:
         self.first: list[Row] = []
-        self._guard, self._pin = guard, pin
+        self._guard, self._pin, self._measured = guard, pin, measured
         self._query: tuple[Iterator[Row], PlannedStatement] | None = rows, planned
         self._has_more = True
         self._in_context = guard.in_own_context  # the DateStyle stays that of the start
@@ -94,12 +98,12 @@ class RowStream:
             return None
         if self._query is None:
             raise OperationalError("the query has been closed", sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE)
-        started, guard, (rows, planned) = perf_counter(), self._guard, self._query
+        started, guard, (rows, planned), measured = perf_counter(), self._guard, self._query, self._measured
         try:
             if guard.running.thread > 0:  # FETCH takes several batches as one statement
-                taken: tuple[list[Row], bool] = self._in_context(_take_batch, rows, planned)
+                taken: tuple[list[Row], bool] = self._in_context(_take_batch, rows, measured)
             else:
-                taken = guard.run_cancellable(self._in_context, _take_batch, rows, planned)
+                taken = guard.run_cancellable(self._in_context, _take_batch, rows, measured)
         except BaseException:
             self.close()
             raise
@@ -153,7 +157,7 @@ class Streams:
             rows = query.fetch(count) if ordered is None else ordered.run(None, None, query.fetch, count)
         return rows
 
-    def start(self, planned: PlannedStatement, transaction: Transaction, values: Any) -> list[Row] | RowStream:
+    def start(self, planned: PlannedStatement, transaction: Transaction, values: Any) -> Sequence[Row] | RowStream:
         """Run a query. Return all rows if they fit into one batch, or if the query has no streaming form."""
         # A transaction changes the tables of its own DDL in place.
         is_whole = transaction.catalog is not None or _is_small(planned, transaction)
@@ -164,16 +168,19 @@ class Streams:
             outcome = self._start(planned, run, transaction, values)
         else:
             outcome = self._guard.in_own_context(self._start, planned, run, transaction, values)
-        return planned.run(transaction, values) if outcome is None else outcome
+        return planned.spool(transaction, values) if outcome is None else outcome
 
     def _start(
         self, planned: PlannedStatement, run: Run, transaction: Transaction, values: Any
     ) -> list[Row] | RowStream | None:
+        statement = planned.statement
+        columns = statement.wide_columns if statement.reads_disk(transaction) else statement.unbounded_columns
+        measured = columns.get() or ()
         if transaction.by_table and any(store.name in planned.tables for store in transaction.by_table):
             # A reader copies the writes. That would make a long transaction with many small queries quadratic.
             if (rows := run(transaction, values)) is None:
                 return None
-            batch, has_more = _take_batch(iter(rows), planned)
+            batch, has_more = _take_batch(iter(rows), measured)
             if not has_more:
                 return batch
         reader = reader_of(transaction, planned.tables)
@@ -182,11 +189,11 @@ class Streams:
         if rows is None:
             return None
         rows = iter(rows)
-        batch, has_more = _take_batch(rows, planned)
+        batch, has_more = _take_batch(rows, measured)
         if not has_more:
             return batch
         pin = SnapshotPin(transaction._database, transaction.snapshot)
-        stream = RowStream(self._guard, planned, pin, rows)
+        stream = RowStream(self._guard, planned, pin, rows, measured)
         stream.first = batch
         pin.hold()
         if self._open is None:

@@ -155,6 +155,9 @@ class DiskStore(TableStore):
     def count(self) -> int:
         return self._contents.versions.count
 
+    def batch_rows(self) -> int:
+        return self._contents.batch_rows
+
     def count_at(self, snapshot: int) -> int:
         """Return the number of rows at a snapshot."""
         return self._contents.at(snapshot).versions.count_at(snapshot)

@@ -20,6 +20,7 @@ from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, provided_rels
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.runtime.aggregation import grouped_batches
 from exdbsql.engine.query.runtime.running_states import PENDING_VALUES, FloatSpread, IntervalSum, NumericSpread, RealSum
+from exdbsql.engine.query.runtime.spilling.hashing import DistinctValues
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
@@ -172,7 +173,7 @@ class Accumulators:
             find = [f"if ({state} := {groups}.get({key} := {code})) is None: {state} = {groups}[{key}] = {initial}"]
         else:
             groups = frame.assign(
-                "groups", f"defaultdict(lambda: {initial})" if "()" in initial else f"defaultdict({initial}.copy)"
+                "groups", f"defaultdict(lambda: {initial})" if "(" in initial else f"defaultdict({initial}.copy)"
             )
             find = [f"{state} = {groups}[{code}]"]
         values = ", ".join(keys + self._results)
@@ -201,7 +202,9 @@ class Accumulators:
                 return "True"
             kind = "count"
         slots = self._inputs.setdefault((call.condition, arg, number), {})
-        if kind not in slots:
+        if kind == "set" and kind not in slots and self._module.spills:
+            slots[kind] = self._slot(self._streams.rows.spilling.call(DistinctValues))
+        elif kind not in slots:
             state = self._module.bind("RunningState", _STATES[kind]) if kind in _STATES else ""
             slots[kind] = self._slot(_SLOTS[kind].initial.format(state=state))
         return slots[kind]

@@ -7,8 +7,8 @@ its values, each group is a list, and each aggregate is one call that loops over
 from __future__ import annotations
 
 from dataclasses import replace
-from itertools import groupby, takewhile
-from typing import TYPE_CHECKING
+from itertools import chain, groupby, takewhile
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen.accumulators import Accumulators, can_accumulate
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan, enter
@@ -34,12 +34,16 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.costing.estimates import scans_by_rel
+from exdbsql.engine.query.runtime.spilling.hashing import partitions, partitions_of_keys
 from exdbsql.engine.txn.table_scan import TableScan
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
     from exdbsql.engine.query.codegen.streams import StreamCompiler
+
+_STATE_BYTES: Final = 120
+"""The memory of one running aggregate of one group, with its result."""
 
 
 class AggregateCompiler:
@@ -50,7 +54,7 @@ class AggregateCompiler:
         self.streams = streams
 
     def rows(self, plan: Aggregate, frame: Frame) -> str:
-        """Source of the groups: tuples of the keys and the aggregates. They are a list, unless the input is ordered."""
+        """Source of the groups: tuples of the keys and the aggregates. They are a list, unless they come in parts."""
         if not plan.keys and not plan.calls:  # The one group does not depend on the rows.
             return "[()]"
         inner = Frame(self.module, frame.lines, dict(frame.env))
@@ -65,6 +69,8 @@ class AggregateCompiler:
             count = self.streams.scans.count(plan.child, inner)
         if count is not None:
             return frame.assign("grouped", f"[({f'{count}, ' * len(plan.calls)})]")
+        if plan.keys and self.streams.rows.spilling.applies(plan.child):
+            return self._per_partition(plan, frame, inner)
         if found := self._large_column_scan(plan, frame):
             return self._cached_or_in_batches(plan, found, frame, inner)
         return self._hashed(plan, frame, inner)
@@ -77,7 +83,7 @@ class AggregateCompiler:
         if frame.lines is not self.module.root.lines or holds_plan((*parts, scan.filters)):
             return None
         fixed = FixedPoint.of(self, plan, frame)
-        found = column_scan(scan, parts) if fixed is None else fixed.found
+        found = column_scan(self.module, scan, parts) if fixed is None else fixed.found
         return found if all(map(can_accumulate, plan.calls)) else None
 
     def _cached_or_in_batches(self, plan: Aggregate, found: ColumnScan, frame: Frame, inner: Frame) -> str:
@@ -104,7 +110,7 @@ class AggregateCompiler:
         return fixed.rows(others, self._general(plan, others, others))
 
     def _general(self, plan: Aggregate, frame: Frame, inner: Frame) -> str:
-        found = column_scan(plan.child, (plan.keys, plan.calls))
+        found = column_scan(self.module, plan.child, (plan.keys, plan.calls))
         if found is None:
             clauses = self.streams.stream(plan.child, inner, once=True)
             pattern = self.streams.pattern(plan.child, inner) or "_"
@@ -158,7 +164,7 @@ class AggregateCompiler:
 
     def _per_run(self, plan: Aggregate, frame: Frame, inner: Frame) -> str:
         """The call of a generator that groups one run of rows with equal `presorted` keys at a time."""
-        clauses = self.streams.stream(plan.child, inner)
+        clauses = self.streams.stream(plan.child, inner, once=self.module.spills)
         pattern = self.streams.pattern(plan.child, inner)
         key = key_of([plan.keys[at] for at in plan.presorted], self.streams.expressions(inner))
         pairs = f"(({key}, ({pattern})) {self.streams.joined(clauses)})"
@@ -167,6 +173,25 @@ class AggregateCompiler:
         loop = f"for _, {run} in {self.module.bind('groupby', groupby)}({pairs}, itemgetter(0)):"
         frame.define(name, [], Frame(self.module, [loop, *indented(body.lines)]), "None")
         return f"{name}()"
+
+    def _per_partition(self, plan: Aggregate, frame: Frame, inner: Frame) -> str:
+        """Source of an iterator that groups one partition at a time. Each row comes with the values of its keys."""
+        module, spilling = self.module, self.streams.rows.spilling
+        clauses = self.streams.stream(plan.child, inner, once=True)
+        pattern = ", ".join(inner.env[rel] for rel in sorted(provided_rels(plan.child) & used_rels(plan.calls)))
+        pairs = (
+            f"(({self.streams.rows.tuple_of(plan.keys, inner)}, ({pattern or None})) {self.streams.joined(clauses)})"
+        )
+        if all(can_accumulate(call) and not call.distinct for call in plan.calls):
+            parts = spilling.call(partitions_of_keys, pairs, _STATE_BYTES * (1 + len(plan.calls)))
+        else:
+            parts = spilling.call(partitions, pairs)
+        name, part, keys = map(module.name, ("groups", "partition", "keys"))
+        body, pattern = Frame(module, [], inner.env | {plan.rel: keys}), pattern or "_"
+        columns = tuple(Column(key.type, key.nullable, plan.rel, at, "key") for at, key in enumerate(plan.keys))
+        groups = self._grouped(replace(plan, keys=columns), [f"for {keys}, ({pattern}) in {part}"], pattern, body, body)
+        frame.define(name, [part], body, groups)
+        return f"{module.bind('chain', chain)}.from_iterable(map({name}, {frame.assign('partitions', parts)}))"
 
     def _member(self, plan: Aggregate, pattern: str, inner: Frame) -> tuple[str, str]:
         """Source of what a group keeps of a row, and the loop target that unpacks it."""

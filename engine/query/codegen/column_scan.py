@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from exdbsql.engine.query.codegen.module import Frame
+from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
 from exdbsql.engine.query.rules.access.nearest import threshold_of
@@ -32,12 +32,12 @@ class ColumnScan:
     positions: tuple[int, ...]
 
 
-def column_scan(plan: Plan, wanted: Sequence[Any], most: int = MOST_COLUMNS) -> ColumnScan | None:
+def column_scan(module: Module, plan: Plan, wanted: Sequence[Any], most: int = MOST_COLUMNS) -> ColumnScan | None:
     """The scan by columns for a stream of which `wanted` (expressions, or what holds them) is asked; None where it does not pay.
 
     That is, with more than `most` columns.
     """
-    if not isinstance(plan, Scan) or plan.access is not None or plan.keyed or threshold_of(plan):
+    if module.reads_disk or not isinstance(plan, Scan) or plan.access is not None or plan.keyed or threshold_of(plan):
         return None
     parts = [*walk(plan.filters), *walk(tuple(wanted))]
     if any(isinstance(part, Plan) and plan.rel in used_rels(part) for part in parts):

@@ -85,7 +85,7 @@ class FixedPoint:
     @classmethod
     def of(cls, aggregates: AggregateCompiler, plan: Aggregate, frame: Frame) -> FixedPoint | None:
         """The generator for an aggregate, or None if fixed-point arithmetic does not apply."""
-        found = column_scan(plan.child, (plan.keys, plan.calls), _MOST_COLUMNS)
+        found = column_scan(frame.module, plan.child, (plan.keys, plan.calls), _MOST_COLUMNS)
         if found is None or not all(map(_is_fit, plan.calls)) or not any(call.args for call in plan.calls):
             return None
         if any(isinstance(e, Column) and e.rel != found.scan.rel for e in walk(plan.calls)):

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.changes import StatementCompiler
+from exdbsql.engine.query.codegen.disk_reads import expect_disk, scanned_stores, switch_lines
 from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
@@ -34,9 +35,14 @@ class CompiledFunction:
     call: Callable[[Any, tuple[Any, ...]], Any]
 
 
-def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunction:
-    """Generate and compile the function of a bound statement."""
-    module = Module(database, folds=True, defers=True)
+def compile_statement(
+    bound: BoundStatement, database: Catalog, *, spills: bool = False, spools: bool = False
+) -> CompiledFunction:
+    """Generate and compile the function of a bound statement.
+
+    `spills` asks for the spilling form even if all tables are in memory. With `spools`, a query may return a `RowFile`.
+    """
+    module, head = _module(bound, database, spills, lambda: compile_statement(bound, database, spills=True).call)
     module.pipelined.analyse(bound)
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
     # Any routine may call a volatile one, and so move the snapshot under a statement that writes or locks.
@@ -49,38 +55,56 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
         result = StatementCompiler(module, rows, bound).compile()
     else:
         assert bound.query is not None
-        result = rows.rows(bound.query, module.root)
-    compiled = _compiled(module, result)
+        if spools:
+            result = rows.spilling.buffered(rows.iterators.iterator(bound.query, module.root))
+        else:
+            result = rows.rows(bound.query, module.root)
+    compiled = _compiled(module, head, result)
     if module.reader != "txn" or bound.has_triggers or needs_start:
         return CompiledFunction(compiled.length, compiled.listing, with_statement_start(compiled.call))
     return compiled
 
 
-def compile_stream(bound: BoundStatement, database: Catalog) -> Callable[[Any, tuple[Any, ...]], Any] | None:
+def compile_stream(
+    bound: BoundStatement, database: Catalog, *, spills: bool = False
+) -> Callable[[Any, tuple[Any, ...]], Any] | None:
     """Compile a query to a function that returns an iterator, or return None if its plan builds the result whole.
 
     The caller must read the iterator `with_exact_numerics`.
     """
     assert bound.query is not None
-    module = Module(database, folds=True, defers=True)
+    module, head = _module(bound, database, spills, partial(compile_stream, bound, database, spills=True))
     module.pipelined.analyse(bound)
     if not module.pipelined.stream(bound.query):
         return None
-    return _compiled(module, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
+    return _compiled(module, head, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
 
 
-def compile_on_demand(bound: BoundStatement, database: Catalog) -> Callable[[Any, tuple[Any, ...]], Any]:
+def compile_on_demand(
+    bound: BoundStatement, database: Catalog, *, spills: bool = False
+) -> Callable[[Any, tuple[Any, ...]], Any]:
     """Like `compile_stream`, for a query with effects. An `OpenQuery` runs the function."""
     assert bound.query is not None
-    module = Module(database, folds=True, defers=True)
+    module, head = _module(bound, database, spills, partial(compile_on_demand, bound, database, spills=True))
     module.pipelined.analyse(bound, is_fetched=True)
     use_statement_reads(module, bound)
-    return _compiled(module, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
+    return _compiled(module, head, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
 
 
-def _compiled(module: Module, result: str) -> CompiledFunction:
+def _module(
+    bound: BoundStatement, database: Catalog, spills: bool, compile_spilling: Callable[[], Any]
+) -> tuple[Module, list[str]]:
+    """The module that suits the places of a statement's tables, and the first lines of its function."""
+    module, stores = Module(database, folds=True, defers=True), scanned_stores(bound, database)
+    if spills or any(store.is_on_disk for store in stores):
+        expect_disk(module, bound)
+        return module, []
+    return module, switch_lines(module, stores, compile_spilling) if stores else []
+
+
+def _compiled(module: Module, head: list[str], result: str) -> CompiledFunction:
     body = _body(module, result)
-    head = parameter_lines(module.slots)
+    head = head + parameter_lines(module.slots)
     if module.numeric:
         head = ["if type(getcontext()) is not NumericContext:", "    return in_numeric_context(run, txn, p)", *head]
     lines = ["def run(txn, p):", *indented([*head, *body])]

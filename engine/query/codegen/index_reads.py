@@ -16,6 +16,7 @@ from exdbsql.engine.query.library.row_versions import RowFinder
 from exdbsql.engine.query.runtime.ordered_rows import merged_ranges
 from exdbsql.engine.query.runtime.ranges import KeyRanges, distinct_rows, row_keys
 from exdbsql.engine.query.runtime.searches import Searcher
+from exdbsql.engine.txn.index_scan import by_keys, by_values
 from exdbsql.engine.txn.reads import primary_of
 from exdbsql.schema.base.recursion import recursive
 
@@ -61,7 +62,7 @@ class IndexReads:
             case p.ListAccess():
                 keys = self._keys(access.key, access.lists, access.fields)
                 keys = f"list({keys})" if len(access.key) > 1 else keys
-                call = self._call("get_many" if access.index is None else "seek_many", access.index, keys)
+                call = self._lookups(access.index, keys)
                 return self._unless_null(call, _single(access.key, access.lists))
             case p.RangeAccess():
                 read = self._alternatives if access.alternatives else self._ranges if access.lists else self._range
@@ -80,6 +81,14 @@ class IndexReads:
                 branches = ", ".join(map(replace(self, demand=Demand(), items=True).source, access.branches))
                 return f"{module.bind('distinct_rows', distinct_rows)}([{branches}], {self.items})"
         raise AssertionError(access)
+
+    def _lookups(self, index: str | None, keys: str) -> str:
+        module = self.module
+        if not module.reads_disk:
+            return self._call("get_many" if index is None else "seek_many", index, keys)
+        lazily = module.bind("lookups", by_keys if index is None else by_values)
+        method = ("get_many" if index is None else "seek") + "_items" * self.items
+        return f"{lazily}({module.reader}.{method}, {module.index(self.table, index)}, {keys})"
 
     def _call(self, method: str, index: str | None, arguments: str) -> str:
         suffix = "_items" if self.items else ""

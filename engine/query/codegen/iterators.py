@@ -38,7 +38,10 @@ class IteratorCompiler:
 
     @recursive
     def iterator(self, plan: Plan, frame: Frame) -> str:
-        """Source of an iterator over the output tuples, or of their list if the node is not pipelined."""
+        """Source of an iterator over the output tuples, or of their list if the node is neither pipelined nor spills."""
+        spilling = self.rows.spilling
+        if spilling.applies(plan) and (plan not in self.module.pipelined or isinstance(plan, Sort)):
+            return spilling.iterator(plan, frame)
         if plan not in self.module.pipelined:
             return self.rows.rows(plan, frame)
         match plan:
@@ -58,7 +61,7 @@ class IteratorCompiler:
             case SetOperation(order=(_, *_)):
                 return self.merged(plan, frame)
             case Limit():
-                return self.rows.limited(plan, frame, self._first_rows)
+                return self.rows.limited(plan, frame, self.first_rows)
             case Values():
                 return self.each_value(plan, frame)
             case SetOperation():
@@ -72,8 +75,10 @@ class IteratorCompiler:
         raise AssertionError(plan)
 
     def spool(self, plan: Plan, frame: Frame) -> str:
-        """Source of rows that can be read repeatedly: a `Spool` if the node is pipelined, else a list."""
+        """Source of rows that can be read repeatedly: a `Spool` if the node is pipelined, else a sequence."""
         rows = self.iterator(plan, frame)
+        if plan not in self.module.pipelined and self.rows.spilling.applies(plan):
+            return self.rows.spilling.buffered(rows)
         return f"{self.module.bind('Spool', Spool)}({rows})" if plan in self.module.pipelined else rows
 
     def in_turn(self, queries: Sequence[Plan], frame: Frame) -> str:
@@ -107,7 +112,8 @@ class IteratorCompiler:
         rows = ", ".join(f"lambda: {self.rows.tuple_of(row, frame)}" for row in plan.rows)
         return f"(row() for row in {frame.assign('values', f'[{rows}]')})"
 
-    def _first_rows(self, plan: Limit, offset: str, stop: str, frame: Frame) -> str:
+    def first_rows(self, plan: Limit, offset: str, stop: str, frame: Frame) -> str:
+        """Source of an iterator over a slice of the input of a Limit."""
         if isinstance(plan.child, Project) and plan.limit is not None:
             self.rows.streams.scans.push_limit(plan.child.child, stop)
             return f"islice({self.rows.generator(plan.child, frame)}, {offset}, {stop})"

@@ -34,6 +34,9 @@ class Module(Namespace):
         scanned: the tables of relations, as far as they are compiled.
         pipelined: the plan nodes that produce their rows on demand.
         reader: the variable through which it reads tables.
+        reads_disk: whether its scans must not list a table.
+        spills: whether its other nodes must not list their input either (`spilling`).
+        used_columns: the positions that a scan must decode, by relation. Other relations need all.
     """
 
     database: Catalog
@@ -50,6 +53,9 @@ class Module(Namespace):
     scanned: dict[int, str] = field(default_factory=dict)
     pipelined: Pipelining = field(default_factory=Pipelining)
     reader: str = "txn"
+    reads_disk: bool = False
+    spills: bool = False
+    used_columns: dict[int, frozenset[int]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self.root = Frame(self)

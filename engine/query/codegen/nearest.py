@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 def nearest_clauses(streams: StreamCompiler, sort: Sort, count: str, frame: Frame) -> list[str]:
     """The loop over input rows of a sort that include the first `count`. Empty if no batch form serves the sort."""
     found = nearest_of(sort)
-    if found is None or _is_short(streams):
+    if found is None or _lacks_lists(streams):
         return []
     assert isinstance(sort.child, Project)
     source = sort.child.child
@@ -33,7 +33,7 @@ def nearest_clauses(streams: StreamCompiler, sort: Sort, count: str, frame: Fram
 def threshold_clauses(streams: StreamCompiler, scan: Scan, frame: Frame) -> list[str]:
     """The clauses of a scan. Empty if no batch form serves one of its filters."""
     found = threshold_of(scan)
-    if found is None or _is_short(streams):
+    if found is None or _lacks_lists(streams):
         return []
     others = replace(scan, filters=tuple(one for one in scan.filters if one is not found.criterion))
     search, row = _search(streams, others, found, frame), frame.env[scan.rel]
@@ -41,9 +41,9 @@ def threshold_clauses(streams: StreamCompiler, scan: Scan, frame: Frame) -> list
     return [f"for {row} in {frame.assign('passing', f'{search}.passing({test})')}"]
 
 
-def _is_short(streams: StreamCompiler) -> bool:
-    """A short form has no transaction, and reads few rows."""
-    return type(streams.scans) is not ScanCompiler
+def _lacks_lists(streams: StreamCompiler) -> bool:
+    """A short form has no transaction, and reads few rows. A table on disk has no list of its rows."""
+    return type(streams.scans) is not ScanCompiler or streams.module.reads_disk
 
 
 def _search(streams: StreamCompiler, source: Plan, found: BatchUse, frame: Frame) -> str:

@@ -136,7 +136,9 @@ def _lookup_lines(plan: Plan, module: Module) -> list[str] | None:
     if isinstance(scan.access, SeekAccess) and all(isinstance(part, Param) for part in scan.access.key):
         lines = _LookupWriter(plan, scan, module).by_value(scan.access)
         lines = [*module.root.lines, *lines]
-        return [f"if {module.store(scan.table)} not in own:", *indented(lines), *_query_lines(plan, module)]
+        store, is_unique = module.store(scan.table), module.database.table(scan.table).indexes[scan.access.index].unique
+        test = f"{store} not in own" + f" and not {store}.is_on_disk" * (not is_unique)  # It may have many rows.
+        return [f"if {test}:", *indented(lines), *_query_lines(plan, module)]
     return None
 
 

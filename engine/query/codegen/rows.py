@@ -14,6 +14,7 @@ from exdbsql.engine.query.codegen.iterators import IteratorCompiler, united
 from exdbsql.engine.query.codegen.locking import LockCompiler
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.sequence_calls import batch_draw, batch_template, draws, late_draws
+from exdbsql.engine.query.codegen.spilling import SpillingCompiler
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
 from exdbsql.engine.query.codegen.top_rows import top_rows
@@ -52,12 +53,15 @@ class RowsCompiler:
         self.subqueries = SubqueryCompiler(module, self)
         self.streams = StreamCompiler(module, self)
         self.iterators = IteratorCompiler(module, self)
+        self.spilling = SpillingCompiler(module, self)
         self.locks = LockCompiler(module, self)
         self.aggregates = AggregateCompiler(module, self.streams)
 
     @recursive
     def rows(self, plan: Plan, frame: Frame) -> str:
         """Source of the list of output tuples; lines that it needs are added to `frame`."""
+        if self.spilling.applies(plan):
+            return f"list({self.spilling.iterator(plan, frame)})"
         match plan:
             case Project() if self.locks.is_traced(plan):
                 return f"[{self.generator(plan, frame)[1:-1]}]"
@@ -97,7 +101,11 @@ class RowsCompiler:
     def on_demand(self, plan: Plan, frame: Frame) -> str:
         """Source of an iterable of all output tuples, for one reader. It avoids lists of intermediate rows."""
         if not isinstance(plan, Project) or not self.module.pipelined.stream(plan):
-            return self.rows(plan, frame)
+            return self.spilling.iterator(plan, frame) if self.spilling.applies(plan) else self.rows(plan, frame)
+        return self.drawing_generator(plan, frame)
+
+    def drawing_generator(self, plan: Project, frame: Frame) -> str:
+        """Like `generator`, for a reader of all rows. It takes sequence values in batches."""
         clauses = self.streams.stream(plan.child, frame, once=True)
         if clauses and (late := late_draws(plan)):
             return f"({self._drawing_last(plan, late, clauses, frame)})"
@@ -149,7 +157,7 @@ class RowsCompiler:
 
     def _bare_columns(self, plan: Project) -> ColumnScan | None:
         """The columns of a whole table, in their order, where they are the output."""
-        found = column_scan(plan.child, plan.exprs)
+        found = column_scan(self.module, plan.child, plan.exprs)
         if found is None or found.scan.filters or self._whole_row(plan) is not None:
             return None
         return found if bare_columns(plan.exprs, found.scan.rel) == list(found.positions) else None
@@ -218,7 +226,7 @@ class RowsCompiler:
 
     def _plain_scan(self, plan: Plan) -> Scan | None:
         """The scan of a table whose rows a plan gives as they are: whoever does not change the list may share it."""
-        if isinstance(plan, Project) and self._whole_row(plan) is not None:
+        if isinstance(plan, Project) and self._whole_row(plan) is not None and not self.module.reads_disk:
             scan = plan.child
             if isinstance(scan, Scan) and scan.access is None and not (scan.keyed or scan.filters):
                 return scan

@@ -27,6 +27,7 @@ from exdbsql.engine.query.ir.volatility import (
     needs_guard,
 )
 from exdbsql.engine.query.runtime.scans import count_in_index, filtered, filtered_by_key, scan_lazily
+from exdbsql.engine.query.runtime.spilling.hash_file import hash_table
 from exdbsql.engine.txn.table_scan import is_large
 
 if TYPE_CHECKING:
@@ -87,7 +88,7 @@ class ScanCompiler:
             return self._searched(plan, access, self._found(plan, frame, demand, items=False), frame)
         elif access is not None:
             found = self._found(plan, frame, demand, items=False)
-        elif demand.count and frame.lines is self.module.root.lines and self.module.reader == "txn":
+        elif demand.count and frame.lines is self.module.root.lines and self._may_use_lists():
             found = f"{self.module.bind('scan_lazily', scan_lazily)}(txn, {self.module.store(plan.table)})"
         else:
             found, filters = self._rows_and_filters(plan)
@@ -105,12 +106,13 @@ class ScanCompiler:
         where = f"{self.module.bind('index', found.index)}, {found.prefix}, {found.start}, {found.stop}"
         call = f"{self.module.bind('count_in_index', count_in_index)}(txn, {where})"
         count = frame.assign("count", f"None if {' or '.join(found.unusual)} else {call}" if found.unusual else call)
-        frame.lines += [f"if {count} is None:", f"    {count} = len(list({rows}))"]
+        length = f"sum(1 for _ in {rows})" if self.module.reads_disk else f"len(list({rows}))"
+        frame.lines += [f"if {count} is None:", f"    {count} = {length}"]
         return count
 
     def _filtered(self, plan: Scan, frame: Frame) -> str:
         """The variable of an iterator over the rows that pass the filters, or "" if the loop must test them."""
-        if self.module.reader != "txn" or not _has_simple_filters(plan):
+        if not self._may_use_lists() or not _has_simple_filters(plan):
             return ""
         by_key = self._filtered_by_key(plan, frame)
         if plan.access is not None and not by_key:
@@ -159,9 +161,14 @@ class ScanCompiler:
             inner = Frame(self.module, self.module.root.lines, {})
             name = self.streams.variable(plan.rel, plan.alias, inner)
             clauses = [f"for {name} in {rows}", *self.streams.conditions(local, inner)]
-            made = self.module.root.assign(f"some_{plan.alias}", f"[{name} {self.streams.joined(clauses)}]")
-            self.module.hoisted[key] = made
+            rows = self.streams.stored(plan, f"{name} {self.streams.joined(clauses)}")
+            made = self.module.root.assign(f"some_{plan.alias}", rows)
+            self.module.hoisted[key] = self.streams.unlisted(made)
         return self.module.hoisted[key], outer
+
+    def _may_use_lists(self) -> bool:
+        """Whether scans may use the functions of `runtime.scans`, which suit a transaction's tables in memory."""
+        return self.module.reader == "txn" and not self.module.reads_disk
 
     def may_use_batches(self, table: str) -> bool:
         """Whether scans of a table get the code that reads it in batches."""
@@ -169,6 +176,12 @@ class ScanCompiler:
 
     def _one_pass(self, plan: Scan) -> str:
         """Source of the iterable of a loop over a whole table. It is a bare variable only if it is a list."""
+        if (module := self.module).reads_disk:
+            columns = module.constant(module.used_columns.get(plan.rel))
+            call = f"{module.reader}.scan_in_batches({module.store(plan.table)}, {columns}, {plan.keyed})"
+            return f"iter({module.root.assign(f'rows_{plan.alias}', call)})"
+        if plan.keyed:
+            return self._all_keyed_rows(plan.table)
         if not self.may_use_batches(plan.table):
             return self.all_rows(plan.table)
         rows = self.module.root.assign(f"rows_{plan.alias}", f"txn.scan_in_batches({self.module.store(plan.table)})")
@@ -207,12 +220,14 @@ class ScanCompiler:
 
     def _keyed(self, plan: Scan, frame: Frame, demand: Demand) -> list[str]:
         """Rows with their hidden keys behind them."""
-        if plan.access is None and demand.count and self.module.reader == "txn" and frame is self.module.root:
+        if plan.access is None and demand.count and self._may_use_lists() and frame is self.module.root:
             select = "lambda items: [row + (key,) for key, row in items]"
             rows = f"{self.module.bind('filtered', filtered)}(txn, {self.module.store(plan.table)}, {select}, True)"
         elif plan.access is None:
-            rows = self._all_keyed_rows(plan.table)
-        elif demand.count or (isinstance(plan.access, RangeAccess) and plan.access.is_ordered):
+            rows = self._one_pass(plan)
+        elif (
+            demand.count or self.module.reads_disk or (isinstance(plan.access, RangeAccess) and plan.access.is_ordered)
+        ):
             rows = f"(row + (key,) for key, row in {self._found(plan, frame, Demand(), items=True)})"
         else:
             rows = f"[row + (key,) for key, row in {self._found(plan, frame, Demand(), items=True)}]"
@@ -231,7 +246,8 @@ class ScanCompiler:
     def _found(self, plan: Scan, frame: Frame, demand: Demand, *, items: bool) -> str:
         """The iterable of the rows that an index finds, or of their items."""
         reads = IndexReads(self.module, self.streams.expressions(frame), plan.table, demand, items)
-        return self.streams.iterable(reads.source(plan.access), plan.access, frame)
+        rows = self.streams.iterable(reads.source(plan.access), plan.access, frame)
+        return f"yielding({rows})" if self.module.reads_disk and not isinstance(plan.access, SearchAccess) else rows
 
     # hash tables
 
@@ -241,10 +257,15 @@ class ScanCompiler:
         local = [f for f in plan.filters if used_rels(f) <= {plan.rel} and not needs_guard(f)]
         outer = [f for f in plan.filters if f not in local]
         table = self.module.name(f"hash_{plan.alias}")
-        rows = self._all_keyed_rows(plan.table) if plan.keyed else self._one_pass(plan)
+        rows = self._one_pass(plan)
         loop = [f"for {name} in {rows}", *self.streams.conditions(local, inner)]
         key = ", ".join(f"{name}[{i}]" for i in access.columns)
-        self.streams.fill(table, loop, key if len(access.columns) == 1 else f"({key})", name, self.module.root)
+        if self.module.spills:
+            pairs = f"((({key}), {name}) {self.streams.joined(loop)})"
+            made = self.streams.rows.spilling.call(hash_table, pairs, len(access.columns), False)
+            self.module.root.add(f"{table} = {made}")
+        else:
+            self.streams.fill(table, loop, key if len(access.columns) == 1 else f"({key})", name, self.module.root)
         compiler = self.streams.expressions(frame)
         wanted = self.streams.iterable(key_of(access.key, compiler), access.key, frame)
         frame.env[plan.rel] = name

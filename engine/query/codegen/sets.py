@@ -84,7 +84,8 @@ class SetCompiler:
             Aggregate(plan.rel, Gathered(plan.child), tuple(plan.keys[i] for i in places), plan.calls, not places)
             for places in plan.sets
         ]
-        if plan.calls and all(map(can_accumulate, plan.calls)) and 0 < len(clauses) <= MOST_LOOPS:
+        spills = self.streams.rows.spilling.applies(plan.child)
+        if not spills and plan.calls and all(map(can_accumulate, plan.calls)) and 0 < len(clauses) <= MOST_LOOPS:
             codes = [Accumulators(self.streams, one, set(), inner).start() for one in sets]
             frame.lines += nested_loops(with_yield_points(clauses), [line for code in codes for line in code.steps])
             groups = [frame.assign("grouped", code.groups) for code in codes]
@@ -93,20 +94,23 @@ class SetCompiler:
             groups = [self.streams.rows.aggregates.rows(one, inner) for one in sets]
         parts = [self._widened(rows, places, plan) for rows, places in zip(groups, plan.sets, strict=True)]
         variable = self.streams.variable(plan.rel, "group", frame)
-        rows = frame.assign("all_groups", f"[{', '.join('*' + p for p in parts)}]")
+        if spills:
+            every = f"{self.module.bind('chain', chain)}({', '.join(f'({part})' for part in parts)})"
+            return [f"for {variable} in {every}"]
+        rows = frame.assign("all_groups", f"[{', '.join(f'*[{part}]' for part in parts)}]")
         return [f"for {variable} in {rows}"]
 
     def _gather(self, plan: Plan, clauses: list[str], frame: Frame) -> None:
         pattern = self.streams.pattern(plan, frame)
         member = f"({pattern})" if "," in pattern else pattern or "None"
-        members = frame.assign("gathered", f"[{member} {self.streams.joined(clauses)}]")
-        self.gathered[plan] = [f"for {member if pattern else '_'} in {members}"]
+        members = frame.assign("gathered", self.streams.stored(plan, f"{member} {self.streams.joined(clauses)}"))
+        self.gathered[plan] = [f"for {member if pattern else '_'} in {self.streams.unlisted(members)}"]
 
     def _widened(self, rows: str, places: tuple[int, ...], plan: GroupingSets) -> str:
         mask = sum(1 << i for i in range(len(plan.keys)) if i not in places)
         values = [f"group[{places.index(i)}]" if i in places else "None" for i in range(len(plan.keys))]
         values += [f"group[{len(places) + i}]" for i in range(len(plan.calls))]
-        return f"[({', '.join([*values, str(mask)])},) for group in {rows}]"
+        return f"({', '.join([*values, str(mask)])},) for group in {rows}"
 
     def gathered_rows(self, plan: Gathered) -> list[str]:
         """Clauses over materialized rows."""

@@ -45,6 +45,8 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.volatility import differs_per_call, needs_guard
 from exdbsql.engine.query.rules.joins.join_keys import keys_as_conditions
 from exdbsql.engine.query.runtime.pipelines import Spool, or_nulls
+from exdbsql.engine.query.runtime.spilling.hash_file import hash_table
+from exdbsql.engine.query.runtime.spilling.hashing import full_hash_join
 from exdbsql.schema.base.recursion import recursive
 
 if TYPE_CHECKING:
@@ -95,7 +97,7 @@ class StreamCompiler:
                     table += ".all()"
                 if frame.lines is self.module.root.lines:
                     table = self._named(plan.alias, table, frame)
-                return [f"for {self.variable(plan.rel, plan.alias, frame)} in {table}"]
+                return [f"for {self.variable(plan.rel, plan.alias, frame)} in {self.unlisted(table)}"]
             case FunctionScan():
                 return self.sets.scan(plan, frame)
             case ParamRows():
@@ -168,7 +170,11 @@ class StreamCompiler:
             rows = self._named(plan.alias, self.rows.iterators.spool(plan.plan, self.module.root), frame)
         else:
             rows = computed_once(self.module, plan, f"rows_{plan.alias}", partial(self.rows.iterators.spool, plan.plan))
-        return [f"for {self.variable(plan.rel, plan.alias, frame)} in {rows}"]
+        return [f"for {self.variable(plan.rel, plan.alias, frame)} in {self.unlisted(rows)}"]
+
+    def unlisted(self, rows: str) -> str:
+        """The iterable of a loop is a bare variable only if it is a list."""
+        return f"iter({rows})" if self.module.spills else rows
 
     def _named(self, alias: str, rows: str, frame: Frame) -> str:
         return rows if rows.isidentifier() else frame.assign(f"rows_{alias}", rows)
@@ -253,9 +259,13 @@ class StreamCompiler:
     def _listed_with_keys(self, plan: Join, left: list[str], frame: Frame) -> tuple[list[str], str]:
         """List the left side. Return the clauses over that list, and the variable of the set of its keys."""
         pattern = self.pattern(plan.left, frame)
-        rows = frame.assign("rows_left", f"[{_tuple(pattern)} {self.joined(left)}]")
+        rows = frame.assign("rows_left", self.stored(plan.left, f"{_tuple(pattern)} {self.joined(left)}"))
         loop, key = [f"for {pattern} in {rows}"], self._key(plan.left_keys, self.expressions(frame))
         return loop, frame.assign("left_keys", f"{{{key} {self.joined(loop)}}}")
+
+    def stored(self, plan: Plan, rows: str) -> str:
+        """Source of the sequence of a stream's rows, given the inside of their comprehension."""
+        return self.rows.spilling.buffered(f"({rows})") if self.rows.spilling.applies(plan) else f"[{rows}]"
 
     def _gathered(self, plan: Join, frame: Frame, wanted: str) -> tuple[str, str]:
         """The right side, gathered once: source of the rows that match, and their pattern."""
@@ -280,18 +290,23 @@ class StreamCompiler:
         `wanted` is the variable of the set of keys to keep, or "" for all.
         """
         inner = Frame(self.module, place.lines, dict(frame.env))
-        clauses = self.stream(plan.right, inner, once=bool(wanted))
+        spills = self.rows.spilling.applies(plan.right)
+        clauses = self.stream(plan.right, inner, once=bool(wanted) or spills)
         if wanted:
             clauses = [*clauses, f"if ({self._key(plan.right_keys, self.expressions(inner))}) in {wanted}"]
         frame.env.update({rel: inner.env[rel] for rel in provided_rels(plan.right)})
         pattern = self.pattern(plan.right, inner)
         rows = f"{_tuple(pattern)} {self.joined(clauses)}"
         if not plan.right_keys:
-            made = f"{self.module.bind('Spool', Spool)}({rows})" if plan.right in self.module.pipelined else f"[{rows}]"
+            is_lazy = plan.right in self.module.pipelined
+            made = f"{self.module.bind('Spool', Spool)}({rows})" if is_lazy else self.stored(plan.right, rows)
             return _only_loop(clauses, pattern) or place.assign("rows_right", made)
         table = self.module.name("hash_" + self.module.label(pattern.split(",")[0]))
         key = self._key(plan.right_keys, self.expressions(inner))
-        if _matches_one(plan):
+        if spills:
+            pairs, width = f"(({key}, {_tuple(pattern)}) {self.joined(clauses)})", len(plan.right_keys)
+            place.add(f"{table} = {self.rows.spilling.call(hash_table, pairs, width, _matches_one(plan))}")
+        elif _matches_one(plan):
             place.add(f"{table} = {{{key}: {rows}}}")
         else:
             self.fill(table, clauses, key, _tuple(pattern), place)
@@ -318,11 +333,12 @@ class StreamCompiler:
 
     def _full_join(self, plan: Join, frame: Frame) -> list[str]:
         sides, lambdas = [], []
+        spills = bool(plan.left_keys) and self.rows.spilling.applies(plan)
         for side, keys in ((plan.left, plan.left_keys), (plan.right, plan.right_keys)):
             clauses = self.stream(side, frame)
             pattern = self.pattern(side, frame)
-            frame.add(f"{(name := self.module.name('side'))} = [{_tuple(pattern)} {self.joined(clauses)}]")
-            sides.append((name, pattern))
+            rows = f"{_tuple(pattern)} {self.joined(clauses)}"
+            sides.append((frame.assign("side", f"({rows})" if spills else f"[{rows}]"), pattern))
             lambdas.append(self._key_function(keys, pattern, frame))
         condition = "None"
         if plan.conditions:
@@ -332,9 +348,12 @@ class StreamCompiler:
         nulls = ", ".join(f"{self.nulls(side)}[0]" for side in (plan.left, plan.right))
         pairs = self.module.name("pairs")
         arguments = [sides[0][0], sides[1][0], *lambdas, condition, f"({nulls})"]
-        frame.add(f"{pairs} = full_join({', '.join(arguments)})")
+        if spills:
+            frame.add(f"{pairs} = {self.rows.spilling.buffered(self.rows.spilling.call(full_hash_join, *arguments))}")
+        else:
+            frame.add(f"{pairs} = full_join({', '.join(arguments)})")
         patterns = [p if "," not in p else f"({p})" for _, p in sides]
-        return [f"for {patterns[0]}, {patterns[1]} in {pairs}"]
+        return [f"for {patterns[0]}, {patterns[1]} in {self.unlisted(pairs)}"]
 
     def _key_function(self, keys: Sequence[Expr], pattern: str, frame: Frame) -> str:
         if not keys:

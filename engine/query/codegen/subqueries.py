@@ -31,6 +31,7 @@ from exdbsql.engine.query.ir.volatility import (
     has_effects,
 )
 from exdbsql.engine.query.library.array_values import array_of_rows
+from exdbsql.engine.query.runtime.spilling.hash_file import SpillingValueSet, key_set
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
@@ -51,7 +52,8 @@ class SubqueryCompiler:
             return self._once(plan, work or plan, wish, lambda body: wrapper.format(spool(plan, body)))
 
         def result(body: Frame) -> str:
-            code = wrapper.format(self.rows.iterators.iterator(plan, body))
+            needs_length = wrapper != "{0}" and plan not in self.module.pipelined
+            code = wrapper.format((self.rows.rows if needs_length else self.rows.iterators.iterator)(plan, body))
             return code if wish == "lateral_query" else remembered(self.module, plan, body, code, frame)
 
         return self._correlated(plan, frame, wish, result)
@@ -132,7 +134,7 @@ class SubqueryCompiler:
     def _key_set(self, plan: Project, place: Frame) -> str:
         """The variable of the set of a subquery's rows, bare for one column, without those that have a NULL."""
         inner = Frame(self.module, place.lines)
-        found = column_scan(plan.child, plan.exprs)
+        found = column_scan(self.module, plan.child, plan.exprs)
         if found is None:
             clauses = self.rows.streams.stream(plan.child, inner)
         else:
@@ -142,6 +144,9 @@ class SubqueryCompiler:
         if len(plan.exprs) > 1:
             clauses += [f"if {compiler.value(e)} is not None" for e in plan.exprs if e.nullable]
         key = key_of(plan.exprs, compiler)
+        if self.rows.spilling.applies(plan):
+            keys = f"({key} {self.rows.streams.joined(clauses)})"
+            return place.assign("keys_of", self.rows.spilling.call(key_set, keys))
         alone = clauses[0].removeprefix(f"for {key} in ") if len(clauses) == 1 else ""
         keys = f"set({alone})" if alone.isidentifier() else f"{{{key} {self.rows.streams.joined(clauses)}}}"
         made = place.assign("keys_of", keys)
@@ -172,6 +177,8 @@ class SubqueryCompiler:
 
     def value_set(self, expr: InSubquery | HasMatch, compiler: ExpressionCompiler) -> str:
         """The set of a subquery's values, as a ValueSet or a RowSet."""
+        if len(expr.args) == 1 and not used_rels(expr.plan) and self.rows.spilling.applies(expr.plan):
+            return self.call(expr.plan, compiler.frame, "in_query", self.rows.spilling.call(SpillingValueSet, "{0}"))
         return self.call(
             expr.plan, compiler.frame, "in_query", "ValueSet({0})" if len(expr.args) == 1 else "RowSet({0})"
         )

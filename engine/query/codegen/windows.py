@@ -37,6 +37,7 @@ from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.library.growing_aggregates import GROWING, Growing
 from exdbsql.engine.query.rules.ordering.window_order import lookahead
 from exdbsql.engine.query.runtime.ordered_rows import growing_prefixes
+from exdbsql.engine.query.runtime.spilling.hashing import by_partition
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
@@ -60,10 +61,24 @@ class WindowCompiler:
             return self._on_demand(plan, frame)
         if plan in self.module.pipelined:
             return self._numbered(plan, frame)
+        if self.streams.rows.spilling.applies(plan.child) and (keys := _common_partition(plan)):
+            return self._by_partition(plan, keys, frame)
         source = _Rows.of(self, plan.child, frame)
         columns = self._columns(plan, source)
         target = self.streams.variable(plan.rel, "window", frame)
         return [f"for {source.row}, {target} in zip({source.rows}, zip({', '.join(columns)}))"]
+
+    def _by_partition(self, plan: Window, keys: Sequence[Expr], frame: Frame) -> list[str]:
+        """Clauses that compute the functions for a few values of `keys` at a time."""
+        module, streams = self.module, self.streams
+        clauses = streams.stream(plan.child, frame, once=True)
+        row, name, rows = f"({streams.pattern(plan.child, frame)})", module.name("windows"), module.name("partition")
+        pairs = f"(({key_of(keys, streams.expressions(frame))}, {row}) {streams.joined(clauses)})"
+        source = _Rows(self, body := Frame(module, [], frame.env))
+        source.rows, source.row, source.size = rows, row, f"len({rows})"
+        frame.define(name, [rows], body, f"zip({', '.join(self._columns(plan, source))})")
+        results = frame.assign("results", streams.rows.spilling.call(by_partition, pairs, name))
+        return [f"for {row}, {streams.variable(plan.rel, 'window', frame)} in iter({results})"]
 
     def _numbered(self, plan: Window, frame: Frame) -> list[str]:
         """Clauses that compute ``row_number() OVER ()`` as the rows pass."""
@@ -97,7 +112,7 @@ class WindowCompiler:
 
     def over_columns(self, plan: Window, wanted: Sequence[Expr], frame: Frame) -> WindowColumns | None:
         """The rows as columns, where `wanted` needs nothing but columns of a whole table and values of the functions."""
-        found = column_scan(plan.child, (*wanted, plan.calls), MOST_COLUMNS + len(plan.calls))
+        found = column_scan(self.module, plan.child, (*wanted, plan.calls), MOST_COLUMNS + len(plan.calls))
         if found is None or found.scan.filters:
             return None
         if any(isinstance(part, Plan) and plan.rel in used_rels(part) for part in walk(tuple(wanted))):
@@ -373,3 +388,9 @@ def _flags(key: SortKey) -> str:
 def _is_fixed(expr: Expr) -> bool:
     """Whether an expression has one value for the whole statement."""
     return all(isinstance(p, (Param, Const)) or (isinstance(p, Call) and p.name == "cast") for p in walk(expr))
+
+
+def _common_partition(plan: Window) -> list[Expr]:
+    """The expressions that every PARTITION BY of a node has, and that may be evaluated twice."""
+    first, *others = [call.spec.partition for call in plan.calls]
+    return [key for key in first if gives_the_same(key) and all(key in other for other in others)]

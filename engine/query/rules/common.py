@@ -36,6 +36,9 @@ class Statistics(Protocol):
     def row_count(self, name: str) -> int:
         """How many rows a table has now."""
 
+    def is_on_disk(self, name: str) -> bool:
+        """Whether a table is on disk now."""
+
     def indexes(self, name: str) -> list[IndexDef]:
         """A table's indexes, including unique constraints and excluding the primary key."""
 

@@ -35,9 +35,12 @@ from exdbsql.schema.types.sql_types import BOOLEAN, UUID, SqlType
 
 
 def unbounded_columns(bound: BoundStatement) -> tuple[int, ...]:
-    """The result columns in which the query may build values of any size. Stored values take no further memory."""
-    if not any(map(_builds_values, walk(bound.query))):
-        return ()
+    """The result columns in which the query may build values of any size. Values in memory take no more of it."""
+    return wide_columns(bound) if any(map(_builds_values, walk(bound.query))) else ()
+
+
+def wide_columns(bound: BoundStatement) -> tuple[int, ...]:
+    """The result columns whose values may have any size."""
     return tuple(at for at, column in enumerate(bound.columns) if not _is_narrow(column.type))
 
 

@@ -2,7 +2,7 @@
 
 import sys
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from itertools import compress, islice, takewhile
 from operator import itemgetter
 from typing import Any, Final, NoReturn
@@ -56,10 +56,10 @@ class ValueSet:
     __slots__ = ("has_null", "is_empty", "values")
 
     def __init__(self, rows: Iterable[tuple[Any, ...]]) -> None:
-        self.values = {row[0] for row in yielding(rows)}
-        self.is_empty = not self.values
-        self.has_null = None in self.values
-        self.values.discard(None)
+        values = {row[0] for row in yielding(rows)}
+        self.is_empty, self.has_null = not values, None in values
+        values.discard(None)
+        self.values: Collection[Any] = values
 
     def contains(self, value: Any) -> bool | None:
         """``value IN set``."""

@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.serializable import SerializableTransaction
-from exdbsql.engine.txn.table_scan import is_large
+from exdbsql.engine.txn.table_scan import is_large, reads_disk
 
 _FIRST_BATCH: Final = 8
 _LAZY_SHARE: Final = 32
@@ -22,6 +22,8 @@ _LAZY_SHARE: Final = 32
 
 def scan_lazily(txn: Reads, store: TableStore) -> Iterable[Row]:
     """Like `Reads.scan`, for a caller that may need only the first rows."""
+    if reads_disk(txn, store):
+        return txn.scan_in_batches(store)
     is_cached = store.has_cached_rows() and store not in txn.by_table and store.changed_at <= txn.snapshot
     if is_cached:
         return txn.scan(store)
@@ -39,9 +41,9 @@ def _batches(txn: Reads, store: TableStore) -> Iterator[Iterable[Row]]:
         seen |= batch
         given += len(rows)
         size *= 2
-    if store.changed_at <= txn.snapshot:
+    if store.changed_at <= txn.snapshot and not store.is_on_disk:
         rest = txn.scan(store)
-        if not seen or store.changed_at <= txn.snapshot:
+        if not seen or (store.changed_at <= txn.snapshot and not store.is_on_disk):  # A move changes the order.
             yield islice(rest, given, None)
             return
     while size * _LAZY_SHARE < store.count() + store.version_count() and (first := store.first_keys(size)):
@@ -49,7 +51,7 @@ def _batches(txn: Reads, store: TableStore) -> Iterator[Iterable[Row]]:
         yield [row for row in txn.get_each(store, keys) if row is not None]
         seen |= keys
         size *= 2
-    yield [row for key, row in txn.items(store) if key not in seen] if seen else txn.scan(store)
+    yield (row for key, row in txn.items(store) if key not in seen) if seen else txn.scan(store)
 
 
 def filtered(txn: Reads, store: TableStore, select: Select, with_keys: bool) -> Iterable[Row]:

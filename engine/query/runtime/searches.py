@@ -72,4 +72,6 @@ class Searcher:
             return found
         if self._with_keys:
             return reader.items(store)
+        if store.is_on_disk:
+            return reader.scan_in_batches(store)
         return scan_lazily(reader, store) if self._is_limited and reader is txn else reader.scan(store)

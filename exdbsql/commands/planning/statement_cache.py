@@ -29,6 +29,8 @@ from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.prepare import Bound, Planner
+from exdbsql.engine.query.runtime.spilling.row_file import buffered
+from exdbsql.engine.query.runtime.spilling.work_area import work_area
 from exdbsql.engine.query.semantics.parameter_types import (
     NeedsTypedPlan,
     ParameterTypes,
@@ -154,6 +156,15 @@ class PlannedStatement:
         self.is_call = statement.kind in ("call", "do")
         self.writes_temporary = written is not None and dictionary.tables[written].is_temporary
         self.writes_replicated = written is not None and dictionary.tables[written].kind is TableKind.REPLICATED
+
+    def spool(self, transaction: Transaction, values: tuple[Any, ...]) -> Any:
+        """Like `run`, but a large result from tables on disk is a `RowFile`."""
+        statement = self.statement
+        if not statement.reads_disk(transaction):
+            return self.run(transaction, values)
+        run = with_shortest_reals(statement.spool, [column.type for column in statement.columns or ()], is_lazy=True)
+        rows = run(transaction, values)
+        return rows if isinstance(rows, Sequence) else buffered(work_area(transaction), rows)
 
     def on_demand(self, transaction: Transaction, *, fetches_now: bool) -> Callable[..., Any] | None:
         """The function for an `OpenQuery`, or None if the statement runs whole, as an optimistic locking query does."""

@@ -274,7 +274,7 @@ class SessionHost:
         stack = self.stack
         loop = None if query is None else LoopRows(query, partial(stack.fetching, query.fetch), stack.top.may_commit)
         stack.loops.append(loop)
-        return statement.run(txn, values) if loop is None else loop
+        return _spooled(statement, txn, values) if loop is None else loop
 
     def end_loop(self) -> None:
         """End the innermost loop of `loop_rows`."""
@@ -323,9 +323,9 @@ class SessionHost:
             )
         self.stack.use_block(txn)
         query = statement.open(txn, values, fetches_now=False) if isinstance(statement, NestedPlan) else None
-        rows = statement.run(txn, values) if query is None else []
+        rows = _spooled(statement, txn, values) if query is None else []
         assert isinstance(statement, (NestedPlan, NestedUtility))
-        if not isinstance(rows, list):
+        if isinstance(rows, int):
             raise ProgrammingError(
                 f"cannot open {statement.tag} query as cursor", sqlstate=states.INVALID_CURSOR_DEFINITION
             )
@@ -354,3 +354,8 @@ class SessionHost:
         run_cursor(self.session, Close(name))
         if cursor is not None:
             self._block.locks.effects.append(lambda: self._block.cursors.update({name: cursor}))
+
+
+def _spooled(statement: NestedStatement, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
+    """Run a statement for a reader that does not modify its rows, which may then be in a file."""
+    return statement.run(txn, values, True) if isinstance(statement, NestedPlan) else statement.run(txn, values)

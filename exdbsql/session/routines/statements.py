@@ -99,8 +99,8 @@ class NestedPlan:
         tables = self._stack.top.tables
         return (*[tables[name][1] for name in self._tables], *values)
 
-    def run(self, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
-        """Return the rows, or else the number of changed rows."""
+    def run(self, txn: Transaction, values: tuple[Any, ...], spools: bool = False) -> list[Row] | int:
+        """Return the rows, or else the number of changed rows. With `spools`, the rows may be any sequence."""
         stack, locks = self._stack, self._locks
         planned, activation = self._before_run(txn), stack.top
         if len(values) != len(self.uses):
@@ -117,7 +117,8 @@ class NestedPlan:
         if self._only_inserts and txn.trigger_depth and not stack.handlers:
             locks.repeated = planned
         try:
-            outcome: list[Row] | int = planned.statement.call(txn, planned.literals + values)
+            call = planned.statement.spool if spools else planned.statement.call
+            outcome: list[Row] | int = call(txn, planned.literals + values)
             return outcome
         finally:
             activation.running = locks.repeated = None

@@ -95,7 +95,7 @@ def best_path(scan: Scan, statistics: Statistics) -> Path | None:
             return path
         size = max(SOME_ROWS, statistics.row_count(scan.table))
         tests = sum(len(one.args) if isinstance(one, Logical) else 1 for one in scan.filters)
-        full_scan = size * (unit_costs.ROW + unit_costs.FILTER * tests)
+        full_scan = size * (unit_costs.scanned_row(scan, statistics) + unit_costs.FILTER * tests)
         if path.cost < full_scan:
             return path
         exact = counted(path, scan, statistics)
@@ -205,7 +205,8 @@ def _search_paths(scan: Scan, statistics: Statistics) -> Iterator[Path]:
         share = statistics.share(replace(scan, filters=(*search.used, *search.candidate.predicate)))
         rows = max(SOME_ROWS, statistics.row_count(scan.table)) * share
         startup = len(search.access.branches) * unit_costs.SEARCH
-        yield Path(search.access, frozenset(), frozenset(search.used), partial(float, rows), startup, search.candidate)
+        used, each = frozenset(search.used), unit_costs.fetched_row(scan, statistics)
+        yield Path(search.access, frozenset(), used, partial(float, rows), startup, search.candidate, row_cost=each)
 
 
 def _covers(path: Path, condition: Expr, scan: Scan) -> bool:
@@ -238,6 +239,7 @@ def _union_paths(condition: Expr, arms: list[Conditions], scan: Scan, statistics
         _NO_INDEX,
         may_be_wide=True,
         branches=tuple(branches),
+        row_cost=max(path.row_cost for path in branches),
     )
 
 

@@ -40,6 +40,7 @@ class Path:
         is_unique: whether each lookup finds at most one row.
         may_be_wide: whether paths of its kind often read most of the table.
         branches: the paths of a union.
+        row_cost: the cost of each row.
     """
 
     access: Access
@@ -51,6 +52,7 @@ class Path:
     is_unique: bool = False
     may_be_wide: bool = False
     branches: tuple[Path, ...] = ()
+    row_cost: float = unit_costs.SEEK_ROW
 
     @cached_property
     def rows(self) -> float:
@@ -61,7 +63,7 @@ class Path:
     def cost(self) -> float:
         """In units of `unit_costs`. A lookup of the primary key gives the row itself."""
         is_direct = self.is_unique and self.candidate.name is None
-        return self.startup if is_direct else self.startup + self.rows * unit_costs.SEEK_ROW
+        return self.startup if is_direct else self.startup + self.rows * self.row_cost
 
 
 class IndexMatch:
@@ -199,7 +201,11 @@ class IndexMatch:
             may_be_wide = False  # The index can count the rows without reading them.
         rows = partial(float, lookups) if is_unique else partial(self._rows, lookups, tuple(bounds))
         used = frozenset([*(one.condition for one in prefix), *bounds])
-        return Path(access, frozenset(ensured), used, rows, lookups * each, candidate, is_unique, may_be_wide)
+        row_cost = unit_costs.fetched_row(self._scan, self._statistics, in_key_order=candidate.name is None)
+        if self._statistics.is_on_disk(self._scan.table):
+            each = unit_costs.DISK_FETCH * max(1.0, each / unit_costs.RANGE)
+        startup = lookups * each
+        return Path(access, frozenset(ensured), used, rows, startup, candidate, is_unique, may_be_wide, (), row_cost)
 
     def _ranges(self, access: RangeAccess) -> float:
         """The estimated number of ranges for one prefix."""

@@ -162,12 +162,13 @@ class Pricing:
         if scan.access is None:
             path = access_paths.best_path(scan, statistics) if scan.filters else None
             if path is None:
-                return Cost(0.0, max(1, statistics.row_count(scan.table)) * (unit_costs.ROW + tests))
+                each = unit_costs.scanned_row(scan, statistics) + tests
+                return Cost(0.0, max(1, statistics.row_count(scan.table)) * each)
         else:
             unplanned = replace(scan, access=None, filters=(*scan.ensured, *scan.filters), ensured=())
             path = next((one for one in access_paths.paths(unplanned, statistics) if one.access == scan.access), None)
         if path is not None:
-            startup = max(0.0, path.cost - path.rows * unit_costs.SEEK_ROW)
+            startup = max(0.0, path.cost - path.rows * path.row_cost)
             return Cost(startup, path.cost + path.rows * tests)
         startup = unit_costs.PROBE if isinstance(scan.access, p.HashAccess) else unit_costs.RANGE
         return Cost(startup, startup + self._rows(replace(scan, filters=())) * (unit_costs.SEEK_ROW + tests))

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from exdbsql.engine.query.ir.plan import Plan, Scan
+from exdbsql.engine.query.rules.common import Statistics
 
 ROW: Final = 1.0
 FILTER: Final = 1.0
@@ -22,6 +23,24 @@ SEEK: Final = 15.0
 SEEK_ROW: Final = 10.0
 RANGE: Final = 150.0
 SEARCH: Final = 400.0
+DISK_ROW: Final = 200.0
+"""A row on disk that is read in key order."""
+DISK_FETCH: Final = 1500.0
+"""A row on disk that is read by its key, or the start of a range there."""
+SPILLED_ROWS: Final = 100_000
+"""A hash table of more rows from disk is assumed to be a file."""
+
+
+def scanned_row(scan: Scan, statistics: Statistics) -> float:
+    """The cost of one row of a full scan."""
+    return DISK_ROW if statistics.is_on_disk(scan.table) else ROW
+
+
+def fetched_row(scan: Scan, statistics: Statistics, *, in_key_order: bool = False) -> float:
+    """The cost of one row from an index."""
+    if not statistics.is_on_disk(scan.table):
+        return SEEK_ROW
+    return DISK_ROW if in_key_order else DISK_FETCH
 
 
 def by_hash(left_rows: float, right: Plan, right_rows: float, right_cost: float, *, unique: bool) -> float:

@@ -13,7 +13,7 @@ from math import inf
 from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import Plan, Scan, provided_rels, used_rels
+from exdbsql.engine.query.ir.plan import Plan, Scan, provided_rels, used_rels, walk
 from exdbsql.engine.query.rules.access.access_paths import Path, best_path, paths
 from exdbsql.engine.query.rules.common import Rule, Statistics
 from exdbsql.engine.query.rules.conditions.equal_constants import fixed_side
@@ -84,6 +84,9 @@ class JoinMethods:
         if not keys:
             storing = 0.0 if isinstance(self.right, Scan) else self.rows * unit_costs.TUPLE
             return self.right_cost + storing, self.rows * unit_costs.ROW + tests
+        scans = (node for node in walk(self.right) if isinstance(node, Scan))
+        if self.rows > unit_costs.SPILLED_ROWS and any(self.statistics.is_on_disk(scan.table) for scan in scans):
+            return self.right_cost + self.rows * 2 * unit_costs.DISK_ROW, unit_costs.DISK_FETCH
         unique = isinstance(self.right, Scan) and covers_unique_key(self.right, keys, self.statistics)
         return unit_costs.by_hash(0.0, self.right, self.rows, self.right_cost, unique=unique), unit_costs.PROBE
 

@@ -129,7 +129,7 @@ def cheapest(
             if found.width == 1 and keys[0].nulls_first and keys[0].expr.nullable and not found.range.not_null:
                 share += statistics.share(replace(scan, filters=(IsNull(BOOLEAN, False, keys[0].expr, False),)))
         share = min(1.0, share)
-        reading = path.rows * (unit_costs.SEEK_ROW + _cost_of_tests(scan.filters))
+        reading = path.rows * (path.row_cost + _cost_of_tests(scan.filters))
         lists = {test.value for tests in found.range.access.alternatives for test in tests if test.is_list}
         startup = path.startup + unit_costs.RANGE * sum(list_length(one, statistics) for one in lists)
         if found.range.access.lists:  # Each range reads a first batch.
@@ -158,7 +158,8 @@ def cost_of_reading(scan: Scan, statistics: Statistics) -> float:
     if scan.filters and (path := best_path(scan, statistics)):
         path = _counted(path, scan, statistics)
         return path.cost + path.rows * _cost_of_tests(one for one in scan.filters if one not in path.ensured)
-    return max(SOME_ROWS, statistics.row_count(scan.table)) * (unit_costs.ROW + _cost_of_tests(scan.filters))
+    each = unit_costs.scanned_row(scan, statistics) + _cost_of_tests(scan.filters)
+    return max(SOME_ROWS, statistics.row_count(scan.table)) * each
 
 
 def cost_of_sorting(rows: float, demand: Demand) -> float:

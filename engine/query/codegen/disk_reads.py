@@ -1,0 +1,69 @@
+"""Prepares a module for tables on disk, and lets a function for tables in memory notice that they have moved."""
+
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.codegen.module import Module
+from exdbsql.engine.query.codegen.spilling import may_read_many
+from exdbsql.engine.query.ir.expressions import Column
+from exdbsql.engine.query.ir.plan import CteScan, Derived, Scan, SetOperation, walk
+from exdbsql.engine.query.ir.statements import BoundStatement, Insert
+from exdbsql.engine.query.ir.volatility import evaluated_parts, locks_rows
+from exdbsql.engine.query.parser.nesting import deeply
+
+_MOST_NESTED: Final = 100
+"""Nested iterators use the stack."""
+
+
+def scanned_stores(bound: BoundStatement, catalog: Catalog) -> list[TableStore]:
+    """The tables of which a statement may read many rows."""
+    parts = walk(evaluated_parts(bound) if bound.changes or bound.tables else bound.query)
+    return list(map(catalog.table, {part.table: None for part in parts if type(part) is Scan and may_read_many(part)}))
+
+
+def expect_disk(module: Module, bound: BoundStatement) -> None:
+    """Make a module that of a spilling form. A row that awaits a lock holds the function of its recheck, and cannot spill."""
+    parts = evaluated_parts(bound)
+    module.reads_disk = True
+    if locks_rows(parts):
+        return
+    nodes = list(walk(parts))
+    module.spills = sum(isinstance(node, (Derived, CteScan, SetOperation)) for node in nodes) <= _MOST_NESTED
+    scans, used = [node for node in nodes if isinstance(node, Scan)], defaultdict[int, set[int]](set)
+    for node in (*nodes, *walk(tuple(scan.ensured for scan in scans))):
+        if isinstance(node, Column):
+            used[node.rel].add(node.index)
+    targets = {change.target_rel for change in bound.changes if not isinstance(change, Insert)}
+    module.used_columns = {
+        scan.rel: frozenset(used[scan.rel])
+        for scan in scans
+        if not (scan.keyed or scan.rel in targets) and len(used[scan.rel]) < scan.width
+    }
+
+
+class _SpillingForm:
+    """Compiles a function on first use. Its plan may name indexes, so there is none after they have changed."""
+
+    def __init__(self, stores: Sequence[TableStore], compile_form: Callable[[], Any]) -> None:
+        self._indexes = [(store, dict(store.indexes)) for store in stores]
+        self._compile, self._function = compile_form, None
+
+    def get(self) -> Any:
+        if self._function is None:
+            with suppress(KeyError):
+                function = deeply(self._compile)
+                if all(store.indexes == indexes for store, indexes in self._indexes):
+                    self._function = function
+        return self._function
+
+
+def switch_lines(module: Module, stores: Sequence[TableStore], compile_form: Callable[[], Any]) -> list[str]:
+    """The first lines of a usual form, which call the spilling form if `reads_disk` holds for some stores."""
+    names, form = [module.bind(f"table_{store.name}", store) for store in stores], module.name("spilling")
+    test = " or ".join(f"{one}.is_on_disk or {one} in txn.by_table and txn.by_table[{one}].is_spilled" for one in names)
+    get = module.bind("spilling_form", _SpillingForm(stores, compile_form).get)
+    return [f"if ({test}) and ({form} := {get}()):", f"    return {form}(txn, p)"]

@@ -1,0 +1,78 @@
+"""The memory that one operator may use, and the measurement of its rows."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from datetime import date, datetime
+from decimal import Decimal
+from itertools import chain, islice, zip_longest
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.types.value_size import memory_size
+
+FEW_ROWS: Final = 8
+"""Fewer rows are not measured, and never spill."""
+
+_CHUNK_ROWS: Final = 128
+_CHUNKS_PER_AREA: Final = 16
+_AREAS_PER_STATEMENT: Final = 8
+_OBJECT_BYTES: Final = 56
+_FIXED_BYTES: Final[dict[type, int]] = {bool: 8, int: 40, float: 32, date: 40, datetime: 56, Decimal: 112}
+
+Chunk = tuple[list[Any], int]
+"""Some rows and their estimated bytes."""
+
+
+class WorkArea(NamedTuple):
+    """The bytes that an operator may hold, and the folder for the rest. None is the system's temporary folder."""
+
+    size_bytes: int
+    folder: Path | None
+
+    def chunks(self, rows: Iterable[Any]) -> Iterator[Chunk]:
+        """Read and measure rows in chunks that are small beside the area. Each chunk is a yield point."""
+        rest, count = iter(rows), FEW_ROWS
+        chunk = list(islice(rest, count))
+        if 0 < len(chunk) < count:
+            yield chunk, 0
+            return
+        while chunk:
+            if preempted:
+                give_way()
+            size = estimated_bytes(chunk)
+            yield chunk, size
+            count = min(4 * count, _CHUNK_ROWS, 1 + len(chunk) * self.size_bytes // (size * _CHUNKS_PER_AREA))
+            chunk = list(islice(rest, count))
+
+    def fill(self, rows: Iterable[Any]) -> list[Any] | Iterator[Any]:
+        """Return the list of the rows if they fit, or else an iterator over all of them."""
+        held, room, chunks = list[Any](), self.size_bytes, self.chunks(rest := iter(rows))
+        for chunk, size in chunks:
+            held += chunk
+            if (room := room - size) < 0:
+                return chain(iter(held), rest)  # An exhausted iterator frees its list.
+        return held
+
+
+def work_area(txn: Transaction) -> WorkArea:
+    """The area for each operator of a statement."""
+    database, limit = txn._database, txn.given_values.work_memory
+    size = database.placement.spill_bytes
+    return WorkArea(min(size, limit // _AREAS_PER_STATEMENT) if limit else size, database.disk.temporary_folder())
+
+
+def estimated_bytes(values: Sequence[Any]) -> int:
+    """The memory of some values or nested tuples. It is measured by column, so most loops run in C."""
+    kinds = set(map(type, values))
+    kinds.discard(type(None))
+    if not kinds:
+        return 8 * len(values)
+    kind = kinds.pop() if len(kinds) == 1 else object
+    if kind in _FIXED_BYTES:
+        return _FIXED_BYTES[kind] * len(values)
+    if kind is tuple:
+        return _OBJECT_BYTES * len(values) + sum(map(estimated_bytes, zip_longest(*filter(None, values))))
+    if kind is str or kind is bytes:
+        return _OBJECT_BYTES * len(values) + sum(map(len, filter(None, values)))
+    return memory_size(list(values))
