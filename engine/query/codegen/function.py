@@ -42,7 +42,7 @@ def compile_statement(
 
     `spills` asks for the spilling form even if all tables are in memory. With `spools`, a query may return a `RowFile`.
     """
-    module, head = _module(bound, database, spills, lambda: compile_statement(bound, database, spills=True).call)
+    module, switch = _module(bound, database, spills, lambda: compile_statement(bound, database, spills=True).call)
     module.pipelined.analyse(bound)
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
     # Any routine may call a volatile one, and so move the snapshot under a statement that writes or locks.
@@ -59,7 +59,7 @@ def compile_statement(
             result = rows.spilling.buffered(rows.iterators.iterator(bound.query, module.root))
         else:
             result = rows.rows(bound.query, module.root)
-    compiled = _compiled(module, head, result)
+    compiled = _compiled(module, switch, result)
     if module.reader != "txn" or bound.has_triggers or needs_start:
         return CompiledFunction(compiled.length, compiled.listing, with_statement_start(compiled.call))
     return compiled
@@ -73,11 +73,11 @@ def compile_stream(
     The caller must read the iterator `with_exact_numerics`.
     """
     assert bound.query is not None
-    module, head = _module(bound, database, spills, partial(compile_stream, bound, database, spills=True))
+    module, switch = _module(bound, database, spills, partial(compile_stream, bound, database, spills=True))
     module.pipelined.analyse(bound)
     if not module.pipelined.stream(bound.query):
         return None
-    return _compiled(module, head, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
+    return _compiled(module, switch, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
 
 
 def compile_on_demand(
@@ -85,10 +85,10 @@ def compile_on_demand(
 ) -> Callable[[Any, tuple[Any, ...]], Any]:
     """Like `compile_stream`, for a query with effects. An `OpenQuery` runs the function."""
     assert bound.query is not None
-    module, head = _module(bound, database, spills, partial(compile_on_demand, bound, database, spills=True))
+    module, switch = _module(bound, database, spills, partial(compile_on_demand, bound, database, spills=True))
     module.pipelined.analyse(bound, is_fetched=True)
     use_statement_reads(module, bound)
-    return _compiled(module, head, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
+    return _compiled(module, switch, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
 
 
 def _module(
@@ -102,14 +102,16 @@ def _module(
     return module, switch_lines(module, stores, compile_spilling) if stores else []
 
 
-def _compiled(module: Module, head: list[str], result: str) -> CompiledFunction:
+def _compiled(module: Module, switch: list[str], result: str) -> CompiledFunction:
+    """The listing shows one form, so it omits the `switch` to the other."""
     body = _body(module, result)
-    head = head + parameter_lines(module.slots)
+    head = parameter_lines(module.slots)
     if module.numeric:
         head = ["if type(getcontext()) is not NumericContext:", "    return in_numeric_context(run, txn, p)", *head]
     lines = ["def run(txn, p):", *indented([*head, *body])]
+    source = [lines[0], *indented(switch), *lines[1:]]
     call = module.function(
-        "run", lines, getcontext=getcontext, NumericContext=NumericContext, in_numeric_context=in_numeric_context
+        "run", source, getcontext=getcontext, NumericContext=NumericContext, in_numeric_context=in_numeric_context
     )
     return CompiledFunction(sum(map(len, lines)), partial(module.listing, lines), call)
 

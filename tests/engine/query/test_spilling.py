@@ -14,6 +14,7 @@ import exdbsql
 from exdbsql.common.cancellation import executing
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.disk import contents
 from exdbsql.engine.query.runtime.spilling import row_file
 from exdbsql.engine.txn import serializable
 from exdbsql.schema.model.dictionary import Dictionary
@@ -134,18 +135,19 @@ def test_a_spilled_write_buffer_is_read_in_batches(files):
         con.execute(change)
         expected = [result(con, sql) for sql in QUERIES]
         con.rollback()
-        database.engine.placement.spill_bytes = 8000
+        database.engine.placement.spill_bytes = 4000
         con.execute(change)
         assert [result(con, sql) for sql in QUERIES] == expected
         assert files
 
 
 @pytest.mark.slow
-def test_memory_does_not_grow_with_the_table():
+def test_memory_does_not_grow_with_the_table(monkeypatch):
+    monkeypatch.setattr(contents, "BATCH_BYTES", 2**17)
     peaks = {sql: [] for sql in [*QUERIES, "COPY t TO STDOUT"]}
-    for rows in (500, 1000):
+    for rows in (300, 600):
         with tables(rows, repeats=600) as (con, move, database):
-            move(2**20)
+            move(2**19)
             for sql, found in peaks.items():
                 tracemalloc.start()
                 try:
@@ -157,7 +159,7 @@ def test_memory_does_not_grow_with_the_table():
                     found.append(tracemalloc.get_traced_memory()[1])
                 finally:
                     tracemalloc.stop()
-    added_bytes = 500 * 19_200
+    added_bytes = 300 * 19_200
     assert {sql: pair for sql, pair in peaks.items() if pair[1] - pair[0] > added_bytes // 5} == {}
 
 
@@ -233,8 +235,8 @@ def test_a_limit_keeps_its_rows_if_the_table_moves_during_the_scan():
         con.execute("CREATE TABLE r (id integer PRIMARY KEY)")
         con.execute("INSERT INTO r SELECT -id FROM t")
         con.commit()
-        con.create_function("moving", 1, lambda key: (key == -3 and move(), key)[1])
-        rows = con.execute("SELECT moving(id)::integer FROM r LIMIT 5000").fetchall()
+        con.create_function("moving", ["integer"], "integer", lambda key: (key == -3 and move(), key)[1])
+        rows = con.execute("SELECT moving(id) FROM r LIMIT 5000").fetchall()
         assert sorted(rows) == [(key,) for key in range(-2000, 0)]
 
 
