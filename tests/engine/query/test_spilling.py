@@ -15,9 +15,12 @@ from exdbsql.common.cancellation import executing
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.disk import contents
+from exdbsql.engine.placement import settings
 from exdbsql.engine.query.runtime.spilling import row_file
 from exdbsql.engine.txn import serializable
 from exdbsql.schema.model.dictionary import Dictionary
+
+pytestmark = pytest.mark.memory_store  # The tests move their own tables.
 
 ORDERED = [
     "SELECT * FROM t ORDER BY s",
@@ -129,13 +132,13 @@ def test_cached_plans_spill_after_a_move_and_keep_their_results(files, has_own_w
             files.clear()
 
 
-def test_a_spilled_write_buffer_is_read_in_batches(files):
+def test_a_spilled_write_buffer_is_read_in_batches(files, tmp_path):
     with tables(400) as (con, _, database):
         change = "INSERT INTO t SELECT -id, g, a, f, s || '-' FROM h"
         con.execute(change)
         expected = [result(con, sql) for sql in QUERIES]
         con.rollback()
-        database.engine.placement.spill_bytes = 4000
+        database.engine.placement.spill_bytes, database.engine.disk.folder = 4000, tmp_path / "tables"
         con.execute(change)
         assert [result(con, sql) for sql in QUERIES] == expected
         assert files
@@ -144,6 +147,7 @@ def test_a_spilled_write_buffer_is_read_in_batches(files):
 @pytest.mark.slow
 def test_memory_does_not_grow_with_the_table(monkeypatch):
     monkeypatch.setattr(contents, "BATCH_BYTES", 2**17)
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(cache=2**20))
     peaks = {sql: [] for sql in [*QUERIES, "COPY t TO STDOUT"]}
     for rows in (300, 600):
         with tables(rows, repeats=600) as (con, move, database):
