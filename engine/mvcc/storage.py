@@ -104,10 +104,18 @@ class Storage(Protocol):
     def rows_at(self, snapshot: int = NEWEST, writes: Writes | None = None) -> Mapping[Key, Row]:
         """Return all rows, as changed by `writes`. The mapping stays valid after the snapshot has ended."""
 
-    def scan(self, snapshot: int, select: Select, with_keys: bool, key_of: Callable[[Any], Key]) -> Iterator[list[Any]]:
+    def scan(
+        self,
+        snapshot: int,
+        select: Select,
+        with_keys: bool,
+        key_of: Callable[[Any], Key],
+        columns: frozenset[int] | None = None,
+    ) -> Iterator[list[Any]]:
         """Yield the results of `select` for batches of rows or (key, row) pairs.
 
         `select` must have no effects, because it may run twice. `key_of` returns the key of one of its results.
+        Values outside `columns` may be None.
         """
 
     def export(self, snapshot: int, size: int) -> Iterator[tuple[list[Key], list[Row]]]:

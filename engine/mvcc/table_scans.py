@@ -29,7 +29,12 @@ _Batch = tuple[list[Key], list[Row]]
 
 
 def scan(
-    store: "TableStore", snapshot: int, select: Select, with_keys: bool, key_of: Callable[[Any], Key]
+    store: "TableStore",
+    snapshot: int,
+    select: Select,
+    with_keys: bool,
+    key_of: Callable[[Any], Key],
+    columns: frozenset[int] | None = None,
 ) -> Iterator[list[Any]]:
     """See `Storage.scan`. After a concurrent commit, one batch has all remaining rows."""
     left = len(store._rows)

@@ -103,6 +103,8 @@ class StreamingScan:
 
     def _committed(self) -> Iterator[list[Row]]:
         store, snapshot = self._store, self._snapshot
+        if not store.is_on_disk:
+            return (self._unwritten([*zip(*batch, strict=True)]) for batch in store.export(snapshot, CACHED_ROWS))
         if self._writes or self._keyed or store.key_of is None:
             return map(self._unwritten, store.scan(snapshot, list, True, itemgetter(0), self._columns))
         return store.scan(snapshot, list, False, store.key_of, self._columns)
