@@ -214,7 +214,8 @@ class _VariantCompiler(NamedTuple):
         database = self.dependencies.definitions
         names = Names(database.dictionary, self.planner.path)
         planned = deeply(lambda: self._plan(execution) or _plan(self.source, database, names, self.planner))
-        function = deeply(partial(compile_statement, planned.bound, database))
+        spools = any(store.is_on_disk for store in scanned_stores(planned.bound, database))
+        function = deeply(partial(compile_statement, planned.bound, database, spools=spools))
         call = with_row_locks(function.call) if locked_tables(planned.context) else function.call
         return FreshPlan(planned.bound, planned.statistics, call, partial(deeply, function.listing))
 

@@ -9,7 +9,7 @@ Sizes, counts and truths are recorded as `questions`, by which `variants` choose
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Container, Hashable, Sequence
+from collections.abc import Callable, Container, Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -18,6 +18,7 @@ from math import ceil, prod
 from operator import itemgetter
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.batches import batches_of
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
@@ -437,10 +438,11 @@ class DatabaseStatistics:
         if found is None:
             found = self._samples[name] = self.database.tables[name].sample(SAMPLE_ROWS)
             if writes := self._bulk_writes(name):
-                found += filter(None, islice(writes.values(), 0, None, len(writes) // SAMPLE_ROWS | 1))
+                some = next(iter(batches_of(writes)))
+                found += filter(None, islice(some.values(), 0, None, len(some) // SAMPLE_ROWS | 1))
         return found
 
-    def _bulk_writes(self, name: str) -> dict[Any, Any]:
+    def _bulk_writes(self, name: str) -> Mapping[Any, Any]:
         """The transaction's writes to a table, if they outnumber the committed rows."""
         store = self.database.tables[name]
         overlay = self.execution.buffers.get(store) if self.execution else None

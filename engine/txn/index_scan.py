@@ -11,7 +11,6 @@ from exdbsql.engine.mvcc.keys import TOP
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.storage import View
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.table_scan import reads_disk
 from exdbsql.schema.base.preemption import yielding
 
 
@@ -19,9 +18,9 @@ def read_whole(txn: View, index: Index, start: Bound, stop: Bound) -> Iterable[A
     """Return the rows that `scan` reads, in any order, or None if the store does not list their keys."""
     store, snapshot = index.store, txn.snapshot
     keys = store.list_keys(index, start, stop, snapshot)
-    if keys is None or reads_disk(txn, store):
-        return None
     overlay = txn.by_table.get(store)
+    if keys is None or (overlay is not None and overlay.is_spilled):
+        return None
     if overlay is None:
         return rows_of_keys(store, keys, snapshot)
     own = overlay.first_rows(index, ALL_GROUPS, start, stop, False, len(overlay.writes))

@@ -84,17 +84,18 @@ class StreamingScan:
         self._passes += 1
         if self._passes == 2 and not is_large(self._store):
             self._listed = self._few_rows()
-        return chain.from_iterable(self._batches()) if self._listed is None else iter(self._listed)
+        return chain.from_iterable(self.batches()) if self._listed is None else iter(self._listed)
 
     def _few_rows(self) -> list[Row] | None:
         listed: list[Row] = []
-        for rows in filter(None, self._batches()):
+        for rows in filter(None, self.batches()):
             listed += rows
             if len(listed) > COPIED_ROWS or not rows_fit(rows, len(rows) * _KEPT_ROW_BYTES):
                 return None
         return listed
 
-    def _batches(self) -> Iterator[list[Row]]:
+    def batches(self) -> Iterator[list[Row]]:
+        """Yield the stored rows that the transaction has not written, and then its own."""
         own = (self._rows(batch.items()) for batch in batches_of(self._writes))
         for rows in chain(self._committed(), own):
             if preempted:

@@ -55,7 +55,7 @@ def compile_statement(
         result = StatementCompiler(module, rows, bound).compile()
     else:
         assert bound.query is not None
-        if spools:
+        if spools and module.spills:
             result = rows.spilling.buffered(rows.iterators.iterator(bound.query, module.root))
         else:
             result = rows.rows(bound.query, module.root)

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from hashlib import blake2b
 from typing import Any
 
-from exdbsql.engine.txn.table_scan import TableScan
+from exdbsql.engine.txn.table_scan import StreamingScan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.model.access import ObjectKey
@@ -27,7 +27,7 @@ def table_digest(transaction: Transaction, name: str) -> str:
     transaction.access_to(name).require_use(transaction.given_values.current_user, ObjectKey("table", name), "SELECT")
     transaction.record_scan(store)
     total = count = 0
-    for rows in TableScan(transaction, store).batches():
+    for rows in StreamingScan(transaction, store, None, False).batches():
         total += hash_sum(rows)
         count += len(rows)
     return digest_text(total, count)

@@ -13,7 +13,7 @@ class NonVolatilePlan(NestedPlan):
 
     _at_start: NestedPlan | None = None
 
-    def run(self, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
+    def run(self, txn: Transaction, values: tuple[Any, ...], spools: bool = False) -> list[Row] | int:
         """As `NestedPlan.run`."""
         start = txn.statement_start
         if start is None or (start.snapshot == txn.snapshot and not start.has_written(self.plan().tables)):

@@ -150,7 +150,7 @@ def test_memory_does_not_grow_with_the_table(monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(cache=2**20))
     peaks = {sql: [] for sql in [*QUERIES, "COPY t TO STDOUT"]}
     for rows in (300, 600):
-        with tables(rows, repeats=600) as (con, move, database):
+        with tables(rows, repeats=600) as (con, move, _):
             move(2**19)
             for sql, found in peaks.items():
                 tracemalloc.start()
