@@ -11,6 +11,8 @@ a table with own writes.
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import partial
+from operator import is_not, itemgetter
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.builds.builder import Builder
@@ -35,6 +37,7 @@ from exdbsql.engine.ddl.new_columns import (
 from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.rehearsal import FEW_ROWS, finish_conversion
 from exdbsql.engine.ddl.widening import only_widens
+from exdbsql.engine.mvcc.derived_rows import Rows, derived, omitting
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -279,13 +282,13 @@ def _compute_once(
     def refuse(row: Row) -> Row:
         raise rows_without_values(name)
 
-    _extend_mapping(action, transaction, previous, altered)
+    step = _extend_mapping(action, transaction, previous, altered)
     with using_catalog(transaction, catalog, action.new):
         if position is None:
-            _evaluate(transaction, previous, altered, action.row_change(transaction), {})
+            _evaluate(transaction, altered, step, action.row_change(transaction), previous.rows())
         else:
             with_value = adding_value(transaction, catalog, action.new, position)
-            _evaluate(transaction, previous, altered, lambda row: with_value((*row, None)), {})
+            _evaluate(transaction, altered, step, lambda row: with_value((*row, None)), previous.rows())
     altered.changes += (refuse,)
 
 
@@ -304,26 +307,29 @@ def _extend_mapping(
 
 
 def _evaluate(
-    transaction: "Transaction", previous: AlteredTable, altered: AlteredTable, change: RowChange, own: Collection[Key]
+    transaction: "Transaction", altered: AlteredTable, step: RowMapping, change: RowChange, former: Rows
 ) -> None:
-    """Convert and validate the committed rows now."""
+    """Convert and validate the committed rows now. A computed column loses its position if one of its values changes."""
     rows: dict[Key, Row] = {}
     altered.keep(rows)
-    for items in in_slices(transaction, f"checking table {altered.store.name}", previous.rows().items()):
-        converted = {key: change(row) for key, row in items if key not in own}
-        untrack_nested(list(converted.values()))  # a million new UUID or jsonb values would cause long collections
-        untrack_each(converted.values())
-        rows.update(converted)
+    unchanged = step.recomputed
+    for some in in_slices(transaction, f"checking table {altered.store.name}", former.items(), len(former)):
+        before = dict(some)
+        after = list(map(change, before.values()))
+        for at, position in list(unchanged.items()):
+            if any(map(is_not, map(itemgetter(at), after), map(itemgetter(position), before.values()))):
+                del unchanged[at]
+        untrack_nested(after)  # a million new UUID or jsonb values would cause long collections
+        untrack_each(after)
+        rows.update(zip(before, after, strict=True))
+    changed, sources = step.recomputed.keys() - unchanged.keys(), enumerate(altered.mapping.sources)
+    altered.mapping = RowMapping(tuple(Source(is_computed=True) if at in changed else one for at, one in sources))
     altered.is_validated = True
 
 
-def _validate(
-    transaction: "Transaction", previous: AlteredTable, altered: AlteredTable, check: RowChange, own: Collection[Key]
-) -> None:
-    """Like `_evaluate`, for rows that stay as they are."""
-    rows = previous.rows()
-    kept = [row for key, row in rows.items() if key not in own] if own else rows.values()
-    for some in in_slices(transaction, f"checking table {altered.store.name}", kept):
+def _validate(transaction: "Transaction", altered: AlteredTable, check: RowChange, rows: Rows) -> None:
+    """Like `_evaluate`, without keeping the results."""
+    for some in in_slices(transaction, f"checking table {altered.store.name}", rows.values(), len(rows)):
         for row in some:
             check(row)
     altered.is_validated = True
@@ -336,12 +342,15 @@ def _convert(
     old, new = action.old, action.new
     step = _extend_mapping(action, transaction, previous, altered)
     change: RowChange | None
-    if step.has_computed or (not action.rows_differ and _may_reject_rows(action, step)):
+    if step.has_computed:
         change = _checked_change(action, transaction, step)
-        (_validate if step.row_change(old, new) is None else _evaluate)(transaction, previous, altered, change, own)
+        _evaluate(transaction, altered, step, change, omitting(previous.rows(), own))
     else:
         change = step.row_change(old, new)
-        altered.source = lambda: step.convert(previous.rows(), old, new)
+        altered.source = lambda: derived(previous.rows(), partial(step.convert, old=old, new=new))
+        if not action.rows_differ and _may_reject_rows(action, step):
+            change = _checked_change(action, transaction, step)
+            _validate(transaction, altered, change, omitting(previous.rows(), own))
     if change is not None:
         altered.changes += (change,)
     return change

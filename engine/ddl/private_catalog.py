@@ -7,7 +7,7 @@ earlier one. The commit logs the difference from the starting catalog (:mod:`exd
 With waiting locks, :mod:`exdbsql.engine.ddl.rebase` follows the DDL that others commit meanwhile.
 """
 
-from collections.abc import Collection
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
@@ -129,10 +129,11 @@ def _after_action(transaction: "Transaction", catalog: PrivateCatalog, action: A
     if store.is_committed and only_validates(action.statement) and not action.rows_differ:
         # Other transactions check their rows against a NOT VALID constraint, so they may go on writing.
         check = action.row_change()
-        for rows in in_slices(transaction, f"checking table {store.name}", transaction.rows(store)):
+        seen = partial(_rows_of, transaction, store, None)
+        for rows in in_slices(transaction, f"checking table {store.name}", seen(), store.count()):
             for row in rows:
                 check(row)
-        check_now(action.statement, old, action.made, new, partial(transaction.rows, store), transaction)
+        check_now(action.statement, old, action.made, new, seen, transaction)
         return None
     previous = catalog.altered.get(old.id) or AlteredTable.unaltered(store, transaction.snapshot)
     with_sequences = partial(_with_sequences, catalog, replace(catalog, dictionary=action.made), action.statement)
@@ -142,9 +143,9 @@ def _after_action(transaction: "Transaction", catalog: PrivateCatalog, action: A
     return altered
 
 
-def _rows_of(transaction: "Transaction", store: TableStore, altered: AlteredTable | None) -> Collection[Row]:
+def _rows_of(transaction: "Transaction", store: TableStore, altered: AlteredTable | None) -> Iterable[Row]:
     """The rows that the transaction sees. A table that is not filled has no writes."""
-    return transaction.rows(store) if altered is None or altered.is_filled else altered.rows().values()
+    return transaction.scan_in_batches(store) if altered is None or altered.is_filled else altered.rows().values()
 
 
 def _check_new_references(transaction: "Transaction", catalog: PrivateCatalog, action: Action) -> None:
@@ -156,8 +157,8 @@ def _check_new_references(transaction: "Transaction", catalog: PrivateCatalog, a
         key = reference.key
         if key.is_valid and (key not in action.old.foreign_keys or columns.intersection(key.columns)):
             if _has_only_nulls(catalog, reference):
-                own = transaction.by_table[store].writes.values() if store in transaction.by_table else ()
-                _check_rows(transaction, catalog, reference, [*filter(None, own)])
+                own = transaction.by_table[store].writes if store in transaction.by_table else {}
+                _check_rows(transaction, catalog, reference, filter(None, own.values()), len(own))
                 continue
             _check_reference(transaction, catalog, reference)
             if action.new.id in catalog.altered:
@@ -178,16 +179,15 @@ def _check_reference(transaction: "Transaction", catalog: PrivateCatalog, refere
     if not transaction.can_read(child):
         raise constraints.altered_table_conflict(child.name)
     rows = _rows_of(transaction, child, catalog.altered.get(child.definition.id))
-    _check_rows(transaction, catalog, reference, rows)
+    _check_rows(transaction, catalog, reference, rows, catalog.origin_of(child).count())
 
 
 def _check_rows(
-    transaction: "Transaction", catalog: PrivateCatalog, reference: Reference, rows: Collection[Row]
+    transaction: "Transaction", catalog: PrivateCatalog, reference: Reference, rows: Iterable[Row], count: int
 ) -> None:
-    if rows:
+    for some in in_slices(transaction, f"checking constraint {reference.key.name}", rows, count):
         catalog.filled(reference.parent.definition.id)
-        for some in in_slices(transaction, f"checking constraint {reference.key.name}", rows):
-            check_parents(transaction, reference, some)
+        check_parents(transaction, reference, some)
 
 
 def _with_sequences(before: PrivateCatalog, after: PrivateCatalog, statement: DdlStatement) -> PrivateCatalog:

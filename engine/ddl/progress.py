@@ -1,7 +1,8 @@
 """Runs the row work of a DDL statement in short slices, and reports its progress."""
 
-from collections.abc import Collection, Iterator
-from itertools import islice
+from collections.abc import Iterable, Iterator
+from itertools import chain, islice
+from sys import maxsize
 from typing import TYPE_CHECKING, TypeVar
 
 from exdbsql.engine.mvcc.builds.slices import time_slices
@@ -12,10 +13,10 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-def in_slices(transaction: "Transaction", phase: str, items: Collection[T]) -> Iterator[list[T]]:
-    """Divide items that do not change meanwhile. `execute_in_transaction` clears the report."""
+def in_slices(transaction: "Transaction", phase: str, items: Iterable[T], count: int) -> Iterator[Iterator[T]]:
+    """Divide about `count` items. The caller exhausts each slice. `execute_in_transaction` clears the report."""
     rest, pacing = iter(items), transaction.pacing()
-    for part in time_slices(len(items)):
-        transaction.own_builds().progress = phase, part.start, len(items)
-        yield list(islice(rest, part.stop - part.start))
+    for first, part in zip(rest, time_slices(maxsize), strict=False):
+        transaction.own_builds().progress = phase, part.start, max(count, part.start)
+        yield chain((first,), islice(rest, part.stop - part.start - 1))
         pacing.pause()

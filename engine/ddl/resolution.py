@@ -68,7 +68,7 @@ def _catch_up(altered: AlteredTable, version: int, written: Collection[Key]) -> 
     if origin.dropped:
         raise constraints.missing_table_conflict(origin.name)
     if altered.caught_up is None:
-        altered.caught_up = _at_snapshot(altered, _unchanged_columns(altered))
+        altered.caught_up = _at_snapshot(altered, altered.mapping.recomputed)
     state = altered.caught_up
     positions = _computed_positions(altered, state.unchanged)
     computed: dict[Key, Row] = {}
@@ -90,20 +90,6 @@ def _catch_up(altered: AlteredTable, version: int, written: Collection[Key]) -> 
     state.version = version
 
 
-def _unchanged_columns(altered: AlteredTable) -> dict[int, int]:
-    """The computed columns that have kept every value, as after a change from integer to bigint. See `CaughtUp`."""
-    sources = enumerate(altered.mapping.sources)
-    candidates = {at: source.position for at, source in sources if source.is_computed and source.position is not None}
-    if not candidates:
-        return {}
-    rows, former = altered.rows(), altered.origin.rows_at(altered.snapshot)
-    return {
-        at: position
-        for at, position in candidates.items()
-        if all(row[at] is former[key][position] for key, row in rows.items())
-    }
-
-
 def _computed_positions(altered: AlteredTable, unchanged: Mapping[int, int]) -> list[int]:
     return [at for at, source in enumerate(altered.mapping.sources) if source.is_computed and at not in unchanged]
 
@@ -112,6 +98,8 @@ def _at_snapshot(altered: AlteredTable, unchanged: dict[int, int]) -> CaughtUp:
     computed = ComputedValues()
     if positions := _computed_positions(altered, unchanged):
         rows = altered.rows()
+        if not isinstance(rows, dict):  # The values of a large table do not fit in memory.
+            raise rows_without_values(altered.origin.name)
         columns = [map(itemgetter(at), rows.values()) for at in positions]
         computed.add(zip(rows, zip(*columns, strict=True), strict=True))
     return CaughtUp(altered.snapshot, unchanged, computed)

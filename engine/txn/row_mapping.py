@@ -100,6 +100,11 @@ class RowMapping:
         """Whether a column is computed."""
         return any(source.is_computed for source in self.sources)
 
+    @property
+    def recomputed(self) -> dict[int, int]:
+        """By the position of a computed column, that of the old column whose values it may have."""
+        return {at: one.position for at, one in enumerate(self.sources) if one.is_computed and one.position is not None}
+
     def projection(self, old: Table) -> Projection | None:
         """The mapping in the form that a store applies when it reads, or None if a source is not plain."""
         sources = self.sources
@@ -136,7 +141,7 @@ class RowMapping:
 
         return with_labels if changed else change
 
-    def convert(self, rows: Mapping[Key, Row], old: Table, new: Table) -> Mapping[Key, Row]:
+    def convert(self, rows: dict[Key, Row], old: Table, new: Table) -> dict[Key, Row]:
         """The new rows under their old keys. `rows` may be any part. Rows without computed values are omitted."""
         change = self.row_change(old, new)
         if change is None:
