@@ -20,6 +20,7 @@ from typing import Any, Final, cast
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.disk.store import DiskStore, place_on_disk
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema.base.decimal_context import in_own_context
@@ -91,8 +92,8 @@ class Builds:
     def find(self, recipe: object, fresh: Build) -> _Kept | None:
         """Return a usable build of a recipe that can stand for `fresh`, or None. Its source must not change meanwhile."""
         for kept in self.kept:
-            is_same = kept.build.source is fresh.source and kept.is_usable and kept.recipe == recipe
-            if is_same and kept.build.continues_as(fresh):
+            is_alike = kept.build.source is fresh.source and type(kept.build) is type(fresh)
+            if is_alike and kept.is_usable and kept.recipe == recipe and kept.build.continues_as(fresh):
                 return kept
         return None
 
@@ -128,26 +129,35 @@ class Builder:
             Error: that of the conversion.
         """
         subject = f"rewriting table {store.name}"
-        build = self._finished(store.build_rows(source, conversion), recipe, subject)
+
+        def make() -> Build:
+            if isinstance(source, DiskStore) and not store.is_on_disk:  # The source has just moved.
+                place_on_disk(store, source.disk)
+            return store.build_rows(source, conversion)
+
+        build = self._finished(make, recipe, subject)
         self._sources[store] = cast(Source, build)
         build.hand_over(store)
-        if store.primary is not None:
+        if store.primary is not None and not store.is_on_disk:
             self.fill_index(store.primary, store.primary.split, conversion.duplicate, may_fail=False)
 
     def fill_index(
         self, index: Index, recipe: object, duplicate: Callable[[Any], Error] | None, *, may_fail: bool
     ) -> None:
-        """Give a new index the entries for the rows of its table. See `IndexBuild` for the arguments.
+        """Give a new index the entries for the rows of its table. See `EntriesBuild` for the arguments.
 
         Raises:
             Error: a duplicate, or the error of an expression.
         """
         source: Source = self._sources.get(index.store, index.store)
-        build = index.store.build_index(index, source, duplicate, may_fail)
-        self._finished(build, (index.is_primary, recipe), f"building index {index.name}").hand_over(index)
+        recipe, subject = (index.is_primary, recipe), f"building index {index.name}"
+        self._finished(lambda: index.store.build_index(index, source, duplicate, may_fail), recipe, subject).hand_over(
+            index
+        )
 
-    def _finished(self, fresh: Build, recipe: object, subject: str) -> Build:
-        """Return the finished build `fresh`, or an equivalent one."""
+    def _finished(self, make: Callable[[], Build], recipe: object, subject: str) -> Build:
+        """Return the finished result of `make`, or an equivalent build. `make` runs while no table can move."""
+        fresh = make()
         fresh.begin_pass(follows=False)
         while fresh.step():
             if self._reported is not None:
@@ -172,8 +182,8 @@ class Completion(Builder):
         """Release the builds that were not needed."""
         self._builds.close()
 
-    def _finished(self, fresh: Build, recipe: object, subject: str) -> Build:
-        kept = self._builds.find(recipe, fresh)
+    def _finished(self, make: Callable[[], Build], recipe: object, subject: str) -> Build:
+        kept = self._builds.find(recipe, make())
         if kept is not None:
             self._builds.kept.remove(kept)  # its result gets one owner
             with closing(kept.build) as build:
@@ -182,7 +192,7 @@ class Completion(Builder):
                     while build.step():
                         pass
                     return build
-        return super()._finished(fresh, recipe, subject)
+        return super()._finished(make, recipe, subject)
 
 
 def _finish_earlier_pass(build: Build) -> bool:
@@ -230,18 +240,23 @@ class Rehearsal(Builder):
             if thread_time() - began < CAUGHT_UP_S:
                 return
 
-    def _finished(self, fresh: Build, recipe: object, subject: str) -> Build:
+    def _finished(self, make: Callable[[], Build], recipe: object, subject: str) -> Build:
+        while True:
+            self._run_pass(kept := self._begun(make, recipe, subject))
+            if not kept.build.is_lost:  # Otherwise it may not have checked any row.
+                self._used.append(kept)
+                return kept.build
+
+    def _begun(self, make: Callable[[], Build], recipe: object, subject: str) -> _Kept:
         builds = self._builds
         with self._commit_lock, builds.lock:
             self._check_open()
-            kept = builds.find(recipe, fresh)
+            kept = builds.find(recipe, fresh := make())
             if kept is None:
                 kept = _Kept(recipe, fresh, subject)
                 kept.build.begin_pass()
                 builds.kept = [*(other for other in builds.kept if other.is_usable), kept]
-        self._run_pass(kept)
-        self._used.append(kept)
-        return kept.build
+        return kept
 
     @in_own_context
     def _run_pass(self, kept: _Kept) -> None:
@@ -255,7 +270,7 @@ class Rehearsal(Builder):
         while True:
             with builds.lock:
                 self._check_open()
-                if not kept.step():
+                if kept.build.is_lost or not kept.step():
                     return
             builds.progress = kept.subject, kept.build.done, kept.build.total
             give_way()

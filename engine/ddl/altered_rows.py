@@ -6,16 +6,15 @@ private table.
 A commit identifies rows by key, and converts committed rows independently of each other. A volatile default or USING
 expression is evaluated once, and its results travel as computed values. If it changes keys or meets the transaction's
 own writes, the transaction writes every row itself and the commit empties the table first. So does a change of the key of
-a table with own writes.
+a table with own writes, and any change of values in a *large* table, whose computed values would not fit in memory.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass, replace
 from functools import partial
 from operator import is_not, itemgetter
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.alterations import (
     first_values,
     has_changed_fields,
@@ -34,16 +33,18 @@ from exdbsql.engine.ddl.new_columns import (
     volatile_column,
     without_value,
 )
+from exdbsql.engine.ddl.own_writes import move_writes, rewrite_rows
 from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.rehearsal import FEW_ROWS, finish_conversion
 from exdbsql.engine.ddl.widening import only_widens
 from exdbsql.engine.mvcc.derived_rows import Rows, derived, omitting
-from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn import constraints
+from exdbsql.engine.placement.sizes import bytes_in_memory
 from exdbsql.engine.txn.altered_table import AlteredTable
-from exdbsql.engine.txn.rebuilds import RowChange, build_index, rebuilt, rekeyed, same_key
+from exdbsql.engine.txn.rebuilds import RowChange, build_index, key_definition, rebuilt, rekeyed, same_key, verify_rows
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
 from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.base.overrides import active_overrides, overridable
@@ -63,6 +64,10 @@ from exdbsql.schema.model.table import REPLICATED, ForeignKey, IndexDef, Table
 if TYPE_CHECKING:
     from exdbsql.engine.txn.catalogs import PrivateCatalog
     from exdbsql.engine.txn.transaction import Transaction
+
+
+class _NewValueError(Exception):
+    """A conversion has changed a value of a large table."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,15 +168,18 @@ def altered_by(
     volatile = volatile_column(action.statement, action.made, action.new)
     computes = computes_values(action.statement, action.before, action.old)
     is_volatile = volatile is not None or computes
-    if is_volatile and not (own or altered.has_new_keys or altered.is_emptied) and _may_send_values(action):
+    if is_volatile and not (own or altered.has_new_keys) and _may_send_values(action, transaction, previous):
         altered.is_rewritten, change = True, None
         _compute_once(action, transaction, previous, altered, with_sequences())
     elif is_volatile or (own and altered.has_new_keys and (needs_rewrite or added)):
-        altered.store = rebuilt(previous.store, action.new, action.made, {}, 0)
-        write_all_rows(action, transaction, previous, altered, {**previous.rows_by_new_key(), **own})
+        write_all_rows(action, transaction, previous, altered, own)
         return altered
     else:
-        change = _convert(action, transaction, previous, altered, own) if needs_rewrite else None
+        try:
+            change = _convert(action, transaction, previous, altered, own) if needs_rewrite else None
+        except _NewValueError:
+            write_all_rows(action, transaction, previous, altered, own)
+            return altered
     lent = _make_private_table(action, previous, altered, checked if own else ())
     added = [index for index in added if index.name not in lent]
     if action.is_shared and not (own or altered.is_rewritten):
@@ -181,14 +189,11 @@ def altered_by(
     if own and altered.unbuilt is not None:
         altered.filled()
     elif verified or has_new_keys or own or not action.is_shared:
-        rows = altered.rows_by_new_key()
-        for key in own:
-            rows.pop(key, None)
-        _verify_indexes(action, transaction, rows, sorted(verified, key=lambda index: index.name))
+        _verify_indexes(action, transaction, altered, own, verified, has_new_keys=has_new_keys)
         if own or not action.is_shared:
-            altered.fill(rows)
+            altered.fill(own)
     if own:
-        move_writes(transaction, altered.store, own, change)
+        move_writes(transaction, previous.store, altered.store, change)
     return altered
 
 
@@ -247,30 +252,36 @@ def write_all_rows(
     transaction: "Transaction",
     previous: AlteredTable,
     altered: AlteredTable,
-    seen: Mapping[Key, Row | None],
+    own: Writes,
 ) -> None:
-    """Make the rows `seen` the transaction's own writes to an empty table."""
+    """Make all rows that the transaction sees its own writes to an empty table."""
     if action.rows_differ:
         raise refuse_computed_values(action.new)
+    store = altered.store = rebuilt(previous.store, action.new, action.made, {}, 0)
     altered.source, altered.changes = {}, ()
     altered.is_rewritten = altered.is_validated = altered.is_emptied = True
     altered.mapping = RowMapping.unchanged(action.new)
-    altered.fill({})
+    altered.fill(())
     volatile = volatile_column(action.statement, action.made, action.new)
-    if volatile is not None:
-        move_writes(transaction, altered.store, seen, without_value(action.old, volatile))
-        return
-    has_new_keys = not same_key(action.widened_old, action.new)
-    change = action.row_change(transaction)
-    writes = rekeyed(previous.store, altered.store, {key: row for key, row in seen.items() if row is not None}, change)
-    move_writes(transaction, altered.store, writes if has_new_keys else {**dict.fromkeys(seen), **writes}, None)
+    change = action.row_change(transaction) if volatile is None else without_value(action.old, volatile)
+    is_large = _is_large(action, transaction, previous)
+    rewrite_rows(transaction, previous, own, store, change, same_key(action.widened_old, action.new), is_large)
 
 
-def _may_send_values(action: Action) -> bool:
+def _is_large(action: Action, transaction: "Transaction", table: AlteredTable) -> bool:
+    """Whether the converted rows of a table must not be kept in memory. Large commits need feature level 3."""
+    if not isinstance(origin := table.origin, DiskStore) or isinstance(table.rows(), dict):
+        return False
+    size = max(bytes_in_memory(origin), origin.stored_bytes())
+    return action.has_layouts and size > transaction._database.placement.spill_bytes
+
+
+def _may_send_values(action: Action, transaction: "Transaction", table: AlteredTable) -> bool:
     """Whether the results of a volatile expression can travel as computed values, which need unchanged keys."""
     key = action.old.primary_key
     keeps_keys = key is None or action.retyped_columns.isdisjoint(key.columns)
-    return keeps_keys and action.is_shared and not action.rows_differ
+    may_send = keeps_keys and action.is_shared and not (action.rows_differ or table.is_emptied)
+    return may_send and not _is_large(action, transaction, table)
 
 
 def _compute_once(
@@ -327,6 +338,25 @@ def _evaluate(
     altered.is_validated = True
 
 
+def _confirm_values(
+    transaction: "Transaction", altered: AlteredTable, step: RowMapping, change: RowChange, former: Rows
+) -> None:
+    """Like `_evaluate`, for a large table. It raises _NewValueError unless all values stay, as from integer to bigint."""
+    kept = step.recomputed.items()
+    if len(kept) < sum(source.is_computed for source in step.sources):
+        raise _NewValueError
+
+    def check(row: Row) -> Row:
+        new = change(row)
+        for at, position in kept:
+            if new[at] is not row[position]:
+                raise _NewValueError
+        return new
+
+    _validate(transaction, altered, check, former)
+    altered.source = derived(former, lambda some: dict(zip(some, map(change, some.values()), strict=True)))
+
+
 def _validate(transaction: "Transaction", altered: AlteredTable, check: RowChange, rows: Rows) -> None:
     """Like `_evaluate`, without keeping the results."""
     for some in in_slices(transaction, f"checking table {altered.store.name}", rows.values(), len(rows)):
@@ -344,7 +374,8 @@ def _convert(
     change: RowChange | None
     if step.has_computed:
         change = _checked_change(action, transaction, step)
-        _evaluate(transaction, altered, step, change, omitting(previous.rows(), own))
+        evaluate = _confirm_values if _is_large(action, transaction, previous) else _evaluate
+        evaluate(transaction, altered, step, change, omitting(previous.rows(), own))
     else:
         change = step.row_change(old, new)
         altered.source = lambda: derived(previous.rows(), partial(step.convert, old=old, new=new))
@@ -446,21 +477,22 @@ def _build_for_commit(
         build_index(origin, index, action.made, may_fail=not action.rows_differ, builder=transaction.rehearsal())
 
 
-def _verify_indexes(action: Action, transaction: "Transaction", rows: dict[Key, Row], indexes: list[IndexDef]) -> None:
-    """Raise the error of a duplicate value or a failing expression. The other indexes are not built."""
-    if rows and indexes:
-        store = TableStore(action.new, 0)
-        store.load(rows)
-        for index in indexes:
-            builder = Builder(transaction.own_builds())
-            build_index(store, index, action.made, may_fail=not action.rows_differ, builder=builder)
-
-
-def move_writes(
-    transaction: "Transaction", private: TableStore, own: Mapping[Key, Row | None], change: RowChange | None
+def _verify_indexes(
+    action: Action,
+    transaction: "Transaction",
+    altered: AlteredTable,
+    own: Collection[Key],
+    verified: Collection[IndexDef],
+    *,
+    has_new_keys: bool,
 ) -> None:
-    """Repeat the transaction's writes in a private table."""
-    moved = transaction.by_table[private] = Overlay(private)
-    for key, row in own.items():
-        moved.put_many({key: row if row is None or change is None else change(row)})
-    constraints.check_statement(moved, list(moved.writes), transaction.snapshot)
+    """Raise the error of a duplicate key, a duplicate value or a failing expression. The other indexes are not built."""
+    table, rows, indexes = action.new, altered.rows(), sorted(verified, key=lambda index: index.name)
+    if (key := table.primary_key) is not None and (has_new_keys or action.retyped_columns.intersection(key.columns)):
+        if isinstance(rows, dict):
+            rekeyed(altered.origin, altered.store, rows, None)
+        else:
+            indexes.insert(0, key_definition(table, key))
+    if rows and indexes:
+        builds, may_fail = transaction.own_builds(), not action.rows_differ
+        verify_rows(table, omitting(rows, own), indexes, action.made, builds, may_fail=may_fail)

@@ -20,6 +20,7 @@ from exdbsql.engine.ddl.rehearsal import completing, verify_index_keys
 from exdbsql.engine.ddl.resolution import catch_up, resolve
 from exdbsql.engine.ddl.schema_change import check_references, prepare_schema_change
 from exdbsql.engine.ddl.stores import has_new_index_keys
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -146,7 +147,7 @@ def _check_conflicts(
             raise constraints.missing_table_conflict(origin.name)
         if origin.changed_at > snapshot:
             commits.check_first_committer(origin, writes, snapshot)
-        if store.reserved.keys:
+        if store.reserved:
             constraints.check_reservations(store, writes, holder)
     if isinstance(transaction, SerializableTransaction):
         transaction.reads = public_reads(catalog, transaction.reads)
@@ -239,7 +240,7 @@ def _check_growth(database: EngineState, catalog: PrivateCatalog, changes: Chang
         catalog.shared[old.id] for old, new in changed_tables(catalog.base, catalog.dictionary) if old and not new
     ]
     before = [*dropped, *(one.origin for one in rewritten)]
-    after = [one.filled() if one.unbuilt is None else one.store for one in rewritten]
+    after = [one.filled() if one.unbuilt is None and not one.origin.is_on_disk else one.store for one in rewritten]
     with database.commit_lock:
         database.check_rewrite(before, after, changes)
 
@@ -271,6 +272,8 @@ def apply_with_ddl(
     """
     try:
         schema_change, rows, rekeyed = _certified(database, position, resolved, write_set)
+    except DiskError:
+        raise
     except Error as error:
         abort_entry(database, position, prepared)
         return error

@@ -6,12 +6,13 @@ Such rows were accepted by another node, or before the data changed. They stay i
 from collections.abc import Iterable
 from dataclasses import replace
 
+from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, install_schema_change
 from exdbsql.engine.mvcc.inverted_index import COMPANION
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.index_keys import Writes
-from exdbsql.engine.txn.rebuilds import build_index
+from exdbsql.engine.txn.rebuilds import verify_rows
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.model.dictionary import Dictionary
@@ -50,10 +51,9 @@ def reindex(
     indexes = [index for index in store.functional_indexes if index.name.removesuffix(COMPANION) == definition.name]
     if not indexes:
         return
-    seen = TableStore(store.definition, 0)
     with database.commit_lock:
-        seen.load(store.rows_at(writes=own))
-    build_index(seen, definition, dictionary)
+        rows = store.rows_at(writes=own)
+    verify_rows(store.definition, rows, [definition], dictionary, Builds())
     with database.commit_lock:
         for index in indexes:
             index.warnings.clear()

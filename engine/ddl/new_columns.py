@@ -12,12 +12,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.ddl.alterations import type_changes
+from exdbsql.engine.mvcc.batches import batches_of
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.engine.txn.writes.references import check_parents
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.errors import ConflictError, DdlNotSupportedError
 from exdbsql.schema.model.ddl_actions import AddColumn, AlterAction
@@ -113,11 +115,12 @@ def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStor
     with using_catalog(transaction, catalog, store.definition):
         with_value = adding_value(transaction, catalog, store.definition, position)
         overlay: Overlay = transaction.by_table[store]
-        overlay.put_many({key: with_value(row) for key, row in overlay.writes.items() if row is not None})
-        constraints.check_statement(overlay, list(overlay.writes), transaction.snapshot)
+        for batch in batches_of(overlay.writes):
+            overlay.put_many({key: with_value(row) for key, row in yielding(batch.items()) if row is not None})
+        constraints.check_statement(overlay, overlay.writes, transaction.snapshot)
         for reference in catalog.links.outgoing.get(store, ()):
-            if reference.key.is_valid:
-                check_parents(transaction, reference, [row for row in overlay.writes.values() if row is not None])
+            for batch in batches_of(overlay.writes) if reference.key.is_valid else ():
+                check_parents(transaction, reference, filter(None, batch.values()))
 
 
 @contextmanager

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild
 from exdbsql.engine.ddl.layouts import layout_after, mapping_between
 from exdbsql.engine.ddl.unrecorded_ddl import assumed_mapping, assumed_table
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.disk.dots import move_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.table import TableStore
@@ -79,8 +80,12 @@ def successors(
             matches[store] = match
     found = {}
     for store, match in matches.items():
-        with suppress(Error):  # another cluster's table may have further unique indexes
+        try:
             found[match.table.id] = Successor(store, _converted(store, before, made, match, version), match)
+        except DiskError:
+            raise
+        except Error:  # another cluster's table may have further unique indexes
+            continue
     _discard_orphans(found, stores, made)
     doubtful = [DoubtfulRows(one.former, one.match.fate) for one in found.values() if not one.match.is_exact]
     settled = {one.former for one in found.values()} | {one for one in dropped if one.name not in made.tables}

@@ -9,9 +9,10 @@ Before the commit, `follow` merges unrelated changes into the private catalog in
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.engine.ddl.altered_rows import move_writes
 from exdbsql.engine.ddl.ddl_commits import definitions_conflict
 from exdbsql.engine.ddl.definition_changes import is_same_table
+from exdbsql.engine.ddl.own_writes import move_writes
+from exdbsql.engine.mvcc.derived_rows import omitting
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.foreign_keys import relinked
@@ -145,8 +146,8 @@ def _own_tables(
 def _with_indexes(transaction: Transaction, store: TableStore, made: Dictionary) -> TableStore:
     """A copy of a private table to which another transaction has added an index."""
     own = transaction.by_table[store].writes if store in transaction.by_table else {}
-    anew = rebuilt(store, store.definition, made, store.rows_at(writes=dict.fromkeys(own)), 0)
-    move_writes(transaction, anew, own, None)
+    anew = rebuilt(store, store.definition, made, omitting(store.rows_at(), own), 0)
+    move_writes(transaction, store, anew, None)
     return anew
 
 

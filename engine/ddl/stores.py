@@ -7,6 +7,8 @@ from typing import Protocol
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.inherited_indexes import Inherited, inherited_indexes
 from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.index_inputs import is_functional, read_positions
@@ -82,12 +84,14 @@ def altered_store(
     rows_differ = database.in_cluster and table.kind is not REPLICATED  # R2: other nodes have other rows
     may_fail = not rows_differ and verifies(old, made, change)
     mapping = RowMapping.unchanged(table) if change.is_kept else change.mapping
-    may_inherit = mapping is not None and not change.has_new_keys and old.count() > 0
+    is_spilled = isinstance(written, SpilledWrites)  # An inheritance would list the keys.
+    may_inherit = not change.has_new_keys and old.count() > 0 and (change.is_kept or not is_spilled)
     inherited = inherited_indexes(old, before, table, made, mapping) if mapping and may_inherit else None
     if change.is_kept:
         renamed = _renamed_indexes(old, table, made, inherited or {})
         return old, indexes_for(old, table, made, renamed, may_fail=may_fail, builder=builder)
-    store, without = new_store(database, table), frozenset(() if change.has_new_keys else written)
+    store = _successor(database, old, table)
+    without: Collection[Key] = frozenset() if change.has_new_keys else written if is_spilled else frozenset(written)
     if mapping is None or without:  # The table is complete only with the commit's rows, which get the next version.
         store.changed_at += 1
     store.rebuilt_at = store.changed_at
@@ -97,14 +101,22 @@ def altered_store(
     known: dict[str, Index] = {}
     if mapping is None:
         builder = Builder()
-        if table == old.definition and not change.has_new_keys:
-            store.follow(old)
     elif inherited is None:
         _fill(store, old, mapping, without, change.has_new_keys, builder)
     else:
         known = _inherit(store, old, made, mapping, without, inherited, builder)
     store.adopt_indexes(indexes_for(store, table, made, known, may_fail=may_fail, builder=builder))
+    if mapping is None and table == old.definition and not change.has_new_keys:
+        store.follow(old)
     return store, store.indexes
+
+
+def _successor(database: StoreOwner, old: TableStore, table: Table) -> TableStore:
+    """An empty table for the next version, in the place of `old`."""
+    version, sized = database.head[0] + 1, database.memory_limit is not None
+    if isinstance(old, DiskStore):
+        return DiskStore(table, version, old.disk, sized=sized)
+    return TableStore(table, version, sized=sized)
 
 
 def _renamed_indexes(old: TableStore, table: Table, made: Dictionary, inherited: Inherited) -> dict[str, Index]:
@@ -121,7 +133,7 @@ def _inherit(
     old: TableStore,
     made: Dictionary,
     mapping: RowMapping,
-    without: frozenset[Key],
+    without: Collection[Key],
     inherited: Inherited,
     builder: Builder,
 ) -> dict[str, Index]:
@@ -143,7 +155,7 @@ def _fill(
     store: TableStore,
     old: TableStore,
     mapping: RowMapping,
-    without: frozenset[Key],
+    without: Collection[Key],
     has_new_keys: bool,
     builder: Builder,
 ) -> None:
@@ -154,7 +166,7 @@ def _fill(
     keeps_keys = not has_new_keys and is_key_copied
 
     def convert(rows: dict[Key, Row]) -> dict[Key, Row]:
-        converted = mapping.convert(rows, before, table)
+        converted = mapping.convert(rows, before, table, store.disk if isinstance(store, DiskStore) else None)
         return dict(converted) if keeps_keys else rekeyed(old, store, converted, None)
 
     conversion = Conversion(convert, keeps_keys, partial(duplicate_key, store), without, mapping.computed)
@@ -164,11 +176,15 @@ def _fill(
         table.key_positions,
         len(table.uniques),
         keeps_keys,
-        without,
+        without if isinstance(without, frozenset) else (id(without), len(without)),  # The build keeps the object.
     )
     builder.fill_table(store, old, conversion, recipe)
-    if builder.is_final and store.count() + len(without) - old.get_many(without).count(None) != old.count():
+    if builder.is_final and mapping.has_computed and store.count() + _existing(old, without) != old.count():
         raise ProtocolError(f"the new values of table {old.name} are incomplete")
+
+
+def _existing(store: TableStore, keys: Collection[Key]) -> int:
+    return sum(row is not None for row in map(store.newest, keys))
 
 
 def indexes_for(

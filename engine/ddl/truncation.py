@@ -5,17 +5,22 @@ for each table. Concurrent writers and foreign keys are therefore certified as f
 """
 
 from collections.abc import Collection
+from itertools import chain
 from typing import Final
 
 from exdbsql.engine.ddl.transactional import private_catalog_of
+from exdbsql.engine.mvcc.batches import CACHED_ROWS, batches_of
+from exdbsql.engine.mvcc.memory import ROW_BYTES
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.foreign_keys import relinked
+from exdbsql.engine.txn.large.spilling import must_spill, spill_table
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.model.ddl_statements import NoEffect
 from exdbsql.schema.model.table import REPLICATED, TableKind
 
@@ -68,3 +73,19 @@ def replace_by_empty(database: EngineState, transaction: Transaction, stores: li
     after = replace(catalog, dictionary=made, own=own, altered=altered, steps=steps)
     transaction.is_plain = False
     transaction.catalog = replace(after, graph=relinked(catalog.graph, made, replaced, after.store_of))
+
+
+def delete_each_row(database: EngineState, transaction: Transaction, store: TableStore) -> None:
+    """Write a deletion of each row that the transaction sees. Very many deletions spill."""
+    overlay = transaction.by_table.get(store)
+    if must_spill(database, store.definition, store.count() * ROW_BYTES):
+        spill_table(transaction, store)
+    elif overlay is None or not overlay.is_spilled:
+        transaction.write(store, dict.fromkeys(transaction.keys(store)))
+        return
+    transaction.record_scan(store)
+    committed = (keys for keys, _ in store.export(transaction.snapshot, CACHED_ROWS))
+    own = batches_of(transaction.by_table[store].writes)
+    for keys in chain(own, committed):
+        give_way()
+        transaction.write(store, dict.fromkeys(keys))

@@ -4,6 +4,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import chain
 from typing import Any
 
+from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.versions import Key, Row
 
 Rows = Mapping[Key, Row]
@@ -19,7 +20,12 @@ def derived(rows: Rows, convert: Convert) -> Rows:
 
 def omitting(rows: Rows, keys: Collection[Key]) -> Rows:
     """Return the rows that have other keys than these."""
-    return derived(rows, lambda some: {key: row for key, row in some.items() if key not in keys}) if keys else rows
+    return derived(rows, lambda some: without_keys(some, keys)) if keys else rows
+
+
+def without_keys(rows: dict[Key, Row], keys: Collection[Key]) -> dict[Key, Row]:
+    """Like `omitting`, for one batch."""
+    return {key: row for key, row in rows.items() if key not in keys} if keys else rows
 
 
 def row_batches(rows: Any) -> Iterator[dict[Key, Row]]:
@@ -31,11 +37,16 @@ def row_batches(rows: Any) -> Iterator[dict[Key, Row]]:
     return (dict(zip(*batch, strict=True)) for batch in rows.batches())
 
 
+def disk_of(rows: Any) -> Disk | None:
+    """Return the disk from which `Rows` stream, or None if they are in memory."""
+    return None if isinstance(rows, dict) else rows.disk
+
+
 class _DerivedRows(Mapping[Key, Row]):
     """`values` and `items` return iterators. The length includes the omitted rows."""
 
     def __init__(self, rows: Rows, convert: Convert) -> None:
-        self.rows, self.convert = rows, convert
+        self.rows, self.convert, self.disk = rows, convert, disk_of(rows)
 
     def __getitem__(self, key: Key) -> Row:
         return self.convert({key: self.rows[key]})[key]

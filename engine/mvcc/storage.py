@@ -190,7 +190,7 @@ class Storage(Protocol):
     def build_index(
         self, index: Index, source: Source, duplicate: Callable[[Any], Error] | None, may_fail: bool
     ) -> Build:
-        """Return a build that fills a new index from this table or from the build of its rows (see `IndexBuild`)."""
+        """Return a build that fills a new index from this table or from the build of its rows (see `EntriesBuild`)."""
 
     # New definitions. A store returns every row in the layout of its own definition.
 

@@ -403,6 +403,9 @@ class TableStore(Shortcuts, Storage):
         indexes = filter(None, (self.primary, *self.indexes.values()))
         return {index.disposal: index.size() for index in indexes} | {self._disposal: size}
 
+    def _followed(self) -> Any:
+        return self._rows
+
     def _new_journal(self) -> Journal:
         """Record the changes of all later commits, for as long as the result is referenced."""
         self.apply = compile_and_apply

@@ -4,11 +4,14 @@ Rows are converted at once only if that evaluates an expression or can fail. If 
 borrows the committed rows and index entries. What it cannot borrow is filled when a statement first uses the table.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.mvcc.borrowed_store import BorrowedStore
+from exdbsql.engine.mvcc.derived_rows import Rows, without_keys
+from exdbsql.engine.mvcc.disk import successors
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_index import with_companions
@@ -16,13 +19,11 @@ from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
-from exdbsql.engine.txn.rebuilds import RowChange, empty_index, rekeyed, share_history, unique_definitions
+from exdbsql.engine.txn.rebuilds import RowChange, empty_index, fill_rekeyed, rekeyed, share_history, unique_definitions
 from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
-
-Rows = Mapping[Key, Row]
 
 
 @dataclass(slots=True)
@@ -88,7 +89,7 @@ class AlteredTable:
         """The converted rows by their committed keys. Rows that the transaction had replaced may be missing."""
         if callable(self.source):
             rows = self.source()
-            return self.keep(rows if isinstance(rows, dict) else dict(rows))
+            self.source = self.keep(rows) if isinstance(rows, dict) else rows
         return self.source
 
     def keep(self, rows: dict[Key, Row]) -> Rows:
@@ -96,37 +97,54 @@ class AlteredTable:
         self.source, self._disposal = rows, Disposal(rows, self.origin.count())
         return rows
 
-    def rows_by_new_key(self) -> dict[Key, Row]:
-        """The same under their new keys, in a dictionary of the caller's own. Equal keys raise IntegrityError."""
-        return rekeyed(self.origin, self.store, self.rows(), None)
-
     def filled(self) -> TableStore:
         """The private table, ready for statements."""
         if not self.is_filled:
             if self.unbuilt is None:
-                self.fill(self.rows_by_new_key())
+                self.fill(())
             else:
                 self._build(self.unbuilt)
         return self.store
 
-    def fill(self, rows: dict[Key, Row]) -> None:
-        """Give the private table these rows."""
-        store = self.store
-        store.load(rows)
-        self._build(filter(None, (store.primary, *store.indexes.values())))
+    def fill(self, own: Collection[Key]) -> None:
+        """Give the private table the rows under their new keys, except for `own`. Equal keys raise IntegrityError."""
+        origin, store, rows = self.origin, self.store, self.rows()
+
+        def convert(some: Rows) -> dict[Key, Row]:
+            return without_keys(rekeyed(origin, store, some, None), own)
+
+        if isinstance(rows, dict):
+            store.load(convert(rows))
+            self._build(filter(None, (store.primary, *store.indexes.values())))
+            return
+        indexes, store.indexes = store.indexes, {}
+        try:
+            fill_rekeyed(Builder(), origin, store, rows, convert)
+            self._build(indexes.values())
+            store.adopt_indexes(indexes)
+        finally:  # After a cancellation, the next statement starts again.
+            store.indexes = indexes
 
     def borrow(self, table: Table, made: Dictionary, projection: Projection, lent: Mapping[str, Index | None]) -> None:
         """Make a private table that reads the committed rows, and the entries `lent` to its indexes by name."""
-        store = self.store = BorrowedStore(table, self.origin, self.snapshot, projection)
-        share_history(self.origin, store)
+        origin, snapshot = self.origin, self.snapshot
+        store = self.store = (
+            DiskStore(table, 0, origin.disk, sized=origin.size_of is not None)
+            if isinstance(origin, DiskStore)
+            else BorrowedStore(table, origin, snapshot, projection)
+        )
+        share_history(origin, store)
         wanted = [*unique_definitions(table), *with_companions(table, made)]
+        store.indexes = {}
         store.adopt_indexes({index.name: empty_index(store, index, made) for index in wanted})
-        self.source, self.unbuilt, self._disposal = store.rows_at, [], None
-        for name, former in lent.items():
-            if former is None:
-                self.unbuilt.append(store.indexes[name])
-            else:
-                store.borrow_entries(store.indexes[name], former)
+        formers = {store.indexes[name]: former for name, former in lent.items() if former is not None}
+        if isinstance(store, BorrowedStore):
+            for index, former in formers.items():
+                store.borrow_entries(index, former)
+        else:
+            successors.borrow(store, origin, snapshot, projection, formers)
+        self.source, self._disposal = store.rows_at, None
+        self.unbuilt = [index for index in store.indexes.values() if index not in formers]
 
     @in_own_context
     def _build(self, indexes: Iterable[Index]) -> None:

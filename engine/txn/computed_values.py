@@ -4,11 +4,14 @@ from collections.abc import Collection, Iterable
 from itertools import islice
 from typing import Final
 
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack, unpack_tuples
+from exdbsql.schema.types.key_encoding import encode_key
 
 _CHUNK_BYTES: Final = 128 * 1024
 _CHUNK_ROWS: Final = 4096
@@ -17,11 +20,13 @@ _CHUNK_ROWS: Final = 4096
 class ComputedValues:
     """Tuples of values by row key. Each chunk is encoded and decoded at most once, and overrides earlier ones."""
 
-    __slots__ = ("_by_key", "_chunks", "_decoded", "_disposal", "_unpacked")
+    __slots__ = ("_by_key", "_chunks", "_decoded", "_disposal", "_space", "_stored", "_unpacked")
 
     def __init__(self, chunks: Iterable[bytes] = ()) -> None:
         self._chunks = list(chunks)
         self._decoded = 0
+        self._stored = 0
+        self._space: KeySpace | None = None
         self._by_key: dict[Key, Row] = {}
         self._disposal = Disposal(self._by_key)
         self._unpacked: list[dict[Key, Row]] = []
@@ -57,6 +62,17 @@ class ComputedValues:
             self._decoded += 1
             self._disposal.arm()
         return self._by_key
+
+    def of(self, keys: Collection[Key], disk: Disk) -> dict[Key, Row]:
+        """At least the values of some keys. Chunks that nobody has decoded are indexed on disk."""
+        if self._by_key:
+            return self.by_key()
+        space = self._space = self._space or disk.new_space()
+        for chunk in self._chunks[self._stored :]:
+            space.write((encode_key(key), pack(values)) for key, values in ComputedValues([chunk]).by_key().items())
+            self._stored += 1
+        found = zip(keys, space.get_many(list(map(encode_key, keys))), strict=True)
+        return {key: unpack_tuples(data) for key, data in found if data is not None}
 
     def chunks(self) -> list[bytes]:
         """The encoded values. Later calls return the same chunks, followed by those of added values."""

@@ -228,7 +228,7 @@ def validate_rows(reference: Reference, written: Written) -> IntegrityError | No
 def violation_except(reference: Reference, written: Written, tolerated: Collection[Value]) -> IntegrityError | None:
     """Like `validate_rows`, but ignores some values."""
     children, parents = written.get(reference.child.definition.id, {}), written.get(reference.parent.definition.id, {})
-    added = {reference.parent_value(row) for row in parents.values() if row is not None}
+    is_added = _made_values(reference, parents, ())
     kept = (row for key, row in reference.child.rows_at().items() if key not in children)
     for value in _mostly_distinct(map(reference.child_value, kept)):
         if value in tolerated:
@@ -238,7 +238,7 @@ def violation_except(reference: Reference, written: Written, tolerated: Collecti
                 reference.check_match(value)
             except IntegrityError as error:
                 return error
-        elif not (reference.parent_keys(value) or value in added):
+        elif not (reference.parent_keys(value) or is_added(value)):
             return reference.missing_parent(value)
     return None
 

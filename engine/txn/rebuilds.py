@@ -13,11 +13,16 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from exdbsql.engine.builds.builder import Builder
+from exdbsql.engine.builds.builder import Builder, Builds
 from exdbsql.engine.mvcc.builds.build import FixedRows
+from exdbsql.engine.mvcc.builds.slices import row_slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.computed_index import make_index
 from exdbsql.engine.mvcc.definition_compiler import compiler
+from exdbsql.engine.mvcc.derived_rows import Convert, Rows, disk_of
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.disk.store import place_on_disk
+from exdbsql.engine.mvcc.disk.value_check import ValueCheck
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_index import make_inverted_index, with_companions
@@ -27,7 +32,7 @@ from exdbsql.engine.txn.constraints import index_value_text
 from exdbsql.schema.base.overrides import active_overrides, overriding
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
+from exdbsql.schema.model.table import IndexColumn, IndexDef, Table, UniqueKey
 from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION, UNIQUE_VIOLATION
 from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.sql_types import SqlType
@@ -126,11 +131,8 @@ def rebuilt(
         IntegrityError: two rows would share a key or a unique value.
     """
     store = TableStore(definition, version, sized=old.size_of is not None)
-    source = FixedRows(rows if isinstance(rows, dict) else dict(rows))
-    convert = partial(rekeyed, old, store, change=change)
-    keeps_keys = store.key_of is None and old.key_of is None
-    builder = Builder()
-    builder.fill_table(store, source, Conversion(convert, keeps_keys, partial(duplicate_key, store)), None)
+    builder, store.indexes = Builder(), {}
+    fill_rekeyed(builder, old, store, rows, partial(rekeyed, old, store, change=change))
     store.rebuilt_at = version
     if same_key(old.definition, definition):
         share_history(old, store)
@@ -141,6 +143,35 @@ def rebuilt(
     return store
 
 
+def fill_rekeyed(builder: Builder, old: TableStore, store: TableStore, rows: Rows, convert: Convert) -> None:
+    """Give a new table without indexes the converted `rows` of `old`. If they stream from disk, it is on disk too."""
+    if (disk := disk_of(rows)) is not None:
+        place_on_disk(store, disk)
+    keeps_keys = store.key_of is None and old.key_of is None
+    builder.fill_table(store, FixedRows(rows), Conversion(convert, keeps_keys, partial(duplicate_key, store)), None)
+
+
+def verify_rows(
+    table: Table, rows: Rows, indexes: list[IndexDef], dictionary: Dictionary, builds: Builds, *, may_fail: bool = True
+) -> None:
+    """Raise the errors of `build_index` for fixed rows under any keys. `builds` receives the progress."""
+    store, disk = TableStore(table, 0), disk_of(rows)
+    if disk is None:
+        store.load(rows)
+        for definition in indexes:
+            build_index(store, definition, dictionary, may_fail=may_fail, builder=Builder(builds))
+    elif may_fail:  # Otherwise no index is a constraint.
+        for index in [empty_index(store, definition, dictionary) for definition in indexes]:
+            check, done = ValueCheck(index, disk), 0
+            for keys, some in row_slices(rows):
+                builds.progress = f"building index {index.name}", (done := done + len(keys)), len(rows)
+                check.add(keys, list(map(index.verify, some)), partial(_refuse, index))
+
+
+def _refuse(index: Index, value: Any) -> None:
+    raise _duplicate(index, value)
+
+
 def share_history(old: TableStore, store: TableStore) -> None:
     """Give the successor of a table what is recorded about its keys, which stay the same."""
     store.touched, store.distributed, store.reserved = old.touched, old.distributed, old.reserved
@@ -148,16 +179,13 @@ def share_history(old: TableStore, store: TableStore) -> None:
 
 def unique_definitions(table: Table) -> list[IndexDef]:
     """The indexes of a table's UNIQUE constraints."""
-    return [
-        IndexDef(
-            key.name,
-            table.name,
-            tuple(map(IndexColumn, key.columns)),
-            unique=True,
-            nulls_not_distinct=key.nulls_not_distinct,
-        )
-        for key in table.uniques
-    ]
+    return [key_definition(table, key) for key in table.uniques]
+
+
+def key_definition(table: Table, key: UniqueKey) -> IndexDef:
+    """The index that checks a UNIQUE or PRIMARY KEY constraint."""
+    columns = tuple(map(IndexColumn, key.columns))
+    return IndexDef(key.name, table.name, columns, unique=True, nulls_not_distinct=key.nulls_not_distinct)
 
 
 def rekeyed(old: TableStore, store: TableStore, rows: Mapping[Key, Row], change: RowChange | None) -> dict[Key, Row]:
@@ -190,8 +218,13 @@ def takes_writes(old: TableStore, store: TableStore) -> bool:
 
 def moved_writes(
     old: TableStore, store: TableStore, writes: Mapping[Key, Row | None], change: RowChange | None
-) -> dict[Key, Row | None]:
+) -> Mapping[Key, Row | None]:
     """Convert pending writes to `old` for its replacement `store`."""
+    if isinstance(writes, SpilledWrites):
+        moved = SpilledWrites(writes.disk, store)
+        for batch in writes.batches():
+            moved.update(moved_writes(old, store, batch, change))
+        return moved
     keys = map(row_id_of_key, writes) if loses_key(old, store) else writes
     rows = (row if row is None or change is None else change(row) for row in writes.values())
     return dict(zip(keys, rows, strict=True))

@@ -10,6 +10,7 @@ from itertools import zip_longest
 from operator import itemgetter
 from typing import Any, NamedTuple
 
+from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
@@ -141,13 +142,16 @@ class RowMapping:
 
         return with_labels if changed else change
 
-    def convert(self, rows: dict[Key, Row], old: Table, new: Table) -> dict[Key, Row]:
-        """The new rows under their old keys. `rows` may be any part. Rows without computed values are omitted."""
+    def convert(self, rows: dict[Key, Row], old: Table, new: Table, disk: Disk | None = None) -> dict[Key, Row]:
+        """The new rows under their old keys. `rows` may be any part. Rows without computed values are omitted.
+
+        With a `disk`, the computed values are not decoded into memory.
+        """
         change = self.row_change(old, new)
         if change is None:
             return rows
         if self.has_computed:
-            computed = self.computed.by_key()
+            computed = self.computed.by_key() if disk is None else self.computed.of(rows, disk)
             return {key: change(row + computed[key]) for key, row in rows.items() if key in computed}
         return dict(zip(rows, map(change, rows.values()), strict=True))
 

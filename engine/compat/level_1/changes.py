@@ -104,7 +104,8 @@ def _is_volatile(_: AnyFunction, value: Expr) -> bool:
 
 @LEVEL_1.replaces(altered_rows.write_all_rows)
 def _write_all_rows(current: AnyFunction, action: altered_rows.Action, *arguments: Any) -> None:
-    *_, seen = arguments
+    _, previous, _, own = arguments
+    seen = own or previous.rows()
     is_computed = volatile_column(action.statement, action.made, action.new) is not None
     if seen and action.is_shared and not (action.rows_differ or is_computed or same_key(action.old, action.new)):
         LEVEL_1.refuse("changing the primary key of a table whose rows the same transaction writes")

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from exdbsql.engine.mvcc.builds.slices import untracked_list
+from exdbsql.engine.mvcc.derived_rows import Rows
 from exdbsql.engine.mvcc.journal import Journal
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.steps import Steps
@@ -18,7 +19,13 @@ from exdbsql.schema.base.steps import Steps
 class Source(Protocol):
     """A table, or the result of a table build."""
 
-    _rows: dict[Key, Row]
+    def rows_at(self) -> Rows:
+        """Return the present rows, which later changes do not affect."""
+        ...
+
+    def _followed(self) -> Any:
+        """Return the object whose changes a journal records. In memory, it is the mapping of the rows."""
+        ...
 
     def _new_journal(self) -> Journal:
         """Record the changes from now on, for as long as the result is referenced."""
@@ -29,11 +36,18 @@ class Source(Protocol):
 class FixedRows:
     """A source that never changes."""
 
-    _rows: dict[Key, Row]
+    _rows: Rows
+
+    def rows_at(self) -> Rows:
+        """See `Source`."""
+        return self._rows
+
+    def _followed(self) -> Any:
+        return self._rows
 
     def _new_journal(self) -> Journal:
         """Return a journal that stays empty."""
-        return Journal(self._rows)
+        return Journal(self._followed())
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +58,16 @@ class Delta:
     old_rows: list[Row]
     new_keys: list[Key]
     new_rows: list[Row]
+
+    @property
+    def old(self) -> Rows:
+        """The removed rows by key."""
+        return dict(zip(self.old_keys, self.old_rows, strict=True))
+
+    @property
+    def new(self) -> Rows:
+        """The added rows by key."""
+        return dict(zip(self.new_keys, self.new_rows, strict=True))
 
 
 class Build(ABC):
@@ -63,23 +87,27 @@ class Build(ABC):
 
     @property
     def is_lost(self) -> bool:
-        """Whether the source has replaced its rows without telling the journal."""
+        """Whether the source has moved or replaced its rows without telling the journal."""
         journal = self._journal
-        return journal is not None and journal.rows is not self.source._rows
+        return journal is not None and journal.rows is not self.source._followed()
 
     def begin_pass(self, *, follows: bool = True) -> None:
         """Capture the rows of the next pass, while the source cannot change. Without `follows`, it is the only one."""
-        rows, journal = self.source._rows, self._journal
+        rows, journal = self.source._followed(), self._journal
         if journal is None:
             self._journal = self.source._new_journal() if follows else None
-            delta = Delta([], [], untracked_list(rows), untracked_list(rows.values()))
-            self.total = len(rows)
-            self.steps = self._first_pass(delta)
+            self.steps = self._first_pass()
         elif former := journal.take():
             old = {key: row for key, row in former.items() if row is not None}
-            new = {key: rows[key] for key in former if key in rows}
+            new = {key: row for key in former if (row := rows.get(key)) is not None}
             delta = Delta(list(old), list(old.values()), list(new), list(new.values()))
             self.steps = self._later_pass(delta, list(former))
+
+    def _listed_rows(self) -> Delta:
+        """Capture all rows of a source in memory."""
+        rows = self.source._followed()
+        self.total = len(rows)
+        return Delta([], [], untracked_list(rows), untracked_list(rows.values()))
 
     def step(self) -> bool:
         """Take one step of the current pass. Return False if there was none. After an error the build is useless."""
@@ -104,8 +132,8 @@ class Build(ABC):
         """Give the result to a table or an index of the definition that it was built for."""
 
     @abstractmethod
-    def _first_pass(self, delta: Delta) -> Steps[None]:
-        """Return the steps that add all rows. They must not read the source, which may change meanwhile."""
+    def _first_pass(self) -> Steps[None]:
+        """Capture all rows, and return the steps that add them. These must not read the source, which may change."""
 
     @abstractmethod
     def _later_pass(self, delta: Delta, changed: list[Key]) -> Steps[None]:

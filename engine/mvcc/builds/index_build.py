@@ -17,8 +17,8 @@ from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
 
 
-class IndexBuild(Build):
-    """The entries of an index, and the former values that older snapshots of a live table need.
+class EntriesBuild(Build):
+    """What the builds of an index in memory and on disk have in common.
 
     Args:
         source: the rows.
@@ -33,34 +33,55 @@ class IndexBuild(Build):
         self, source: Source, index: Index, duplicate: Callable[[Any], Error] | None, *, may_fail: bool
     ) -> None:
         super().__init__(source)
-        self.entries = index.new_entries(is_ordered=False)
-        self.gone: Gone = {}
         self._index = index
         self._duplicate = duplicate
         self._may_fail = may_fail
-        self._is_only_ordered = index.is_primary and index.width == 1  # the rows are its hash part
-        self._noted_version = -1
-        self.disposal = Disposal(self.entries, len(source._rows))
 
     def continues_as(self, fresh: Build) -> bool:
         """A build that has verified its rows can stand for one that need not."""
-        assert isinstance(fresh, IndexBuild)
+        assert isinstance(fresh, EntriesBuild)
         if fresh._may_fail and not self._may_fail and self._index.is_computed:
             return False
         self._may_fail = fresh._may_fail
         return True
 
     def hand_over(self, index: Index) -> None:
-        """Give the result to an index with the same definition."""
-        index.adopt(self.entries, self.disposal)
-        index._gone = self.gone
+        """Tell an index with the same definition that its expression has failed. A subclass adds the entries."""
         if isinstance(index, ComputedIndex) and isinstance(self._index, ComputedIndex) and self._index.failure:
             index.failure, index.is_usable = self._index.failure, False
             index.warnings = self._index.warnings
             index.warn_of_failure()
 
-    def _first_pass(self, delta: Delta) -> Steps[None]:
-        history = self._history(None)
+    def _refuse(self, value: Any) -> None:
+        index = self._index
+        if self._duplicate is None:
+            return
+        if self._may_fail or not (isinstance(index, ComputedIndex) and index.is_functional):
+            raise self._duplicate(value)
+        index.warn_of_conflicts()
+
+
+class IndexBuild(EntriesBuild):
+    """The entries of an index in memory, and the former values that older snapshots of a live table need."""
+
+    def __init__(
+        self, source: Source, index: Index, duplicate: Callable[[Any], Error] | None, *, may_fail: bool
+    ) -> None:
+        super().__init__(source, index, duplicate, may_fail=may_fail)
+        self.entries = index.new_entries(is_ordered=False)
+        self.gone: Gone = {}
+        self._is_only_ordered = index.is_primary and index.width == 1  # the rows are its hash part
+        self._noted_version = -1
+        self.disposal = Disposal(self.entries, len(source._followed()))
+
+    def hand_over(self, index: Index) -> None:
+        """Give the result to an index with the same definition."""
+        index.adopt(self.entries, self.disposal)
+        index._gone = self.gone
+        super().hand_over(index)
+
+    def _first_pass(self) -> Steps[None]:
+        delta, history = self._listed_rows(), self._history(None)
 
         def steps() -> Steps[None]:
             if not self._is_only_ordered:
@@ -102,18 +123,12 @@ class IndexBuild(Build):
         if self._index.unique and len(entries.buckets) - before < len(pairs):
             self._refuse_duplicates(pairs)
         if isinstance(entries, SearchedEntries) and self._duplicate and (clash := entries.first_clash(pairs)):
-            self._refuse(self._duplicate(clash))
+            self._refuse(clash)
 
     def _refuse_duplicates(self, pairs: Iterable[tuple[Any, Key]]) -> None:
         for value, _ in pairs:
             if self._duplicate and not self._index.is_null(value) and type(self.entries.buckets.get(value)) is dict:
-                self._refuse(self._duplicate(value))
-
-    def _refuse(self, error: Error) -> None:
-        index = self._index
-        if self._may_fail or not (isinstance(index, ComputedIndex) and index.is_functional):
-            raise error
-        index.warn_of_conflicts()
+                self._refuse(value)
 
     def _remove(self, delta: Delta) -> Steps[None]:
         entries = self.entries

@@ -6,10 +6,14 @@ multiple of the longest such call.
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
+from sys import maxsize
 from time import thread_time
 from typing import Any, Final, TypeVar
 
+from exdbsql.engine.mvcc.derived_rows import Rows, row_batches
 from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.base.steps import Steps
 
@@ -44,6 +48,16 @@ def time_slices(count: int) -> Iterator[slice]:
             size = min(size * 2, MOST_ROWS)
         elif seconds > SLICE_S * 2:
             size = max(size // 2, 1)
+
+
+def row_slices(rows: Rows) -> Iterator[tuple[list[Key], list[Row]]]:
+    """Like `time_slices`, for rows that may stream. No slice is larger than their batches."""
+    sizes = (part.stop - part.start for part in time_slices(maxsize))
+    for batch in row_batches(rows):
+        keys, values, left = iter(batch), iter(batch.values()), len(batch)
+        while left > 0:
+            left -= (size := next(sizes))
+            yield list(islice(keys, size)), list(islice(values, size))
 
 
 def sort_in_steps(

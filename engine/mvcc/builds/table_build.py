@@ -1,5 +1,6 @@
 """Builds the rows of a converted table."""
 
+from abc import abstractmethod
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Any, Protocol
@@ -45,35 +46,26 @@ class Conversion:
     values: Values | None = None
 
 
-class TableBuild(Build):
-    """Converted rows. They are the source of the new table's index builds.
+class RowsBuild(Build):
+    """What the builds of converted rows in memory and on disk have in common. They are the source of index builds."""
 
-    Attributes:
-        size: their estimated bytes, or 0 without `size_of`.
-        disposal: frees them. Every table that adopts them shares it.
-    """
-
-    def __init__(self, source: Source, conversion: Conversion, size_of: Callable[[Row], int] | None) -> None:
+    def __init__(self, source: Source, conversion: Conversion) -> None:
         super().__init__(source)
-        self._rows: dict[Key, Row] = {}
-        self.size = 0
         self._conversion = conversion
         self._chunks = [] if conversion.values is None else conversion.values.chunks()
-        self._size_of = size_of
         self._journals = Journals()
-        self.disposal = Disposal(self._rows, len(source._rows))
+
+    @abstractmethod
+    def _followed(self) -> Any:
+        """See `Source`."""
 
     def _new_journal(self) -> Journal:
         """See `Source`."""
-        return self._journals.new(self._rows)
-
-    def hand_over(self, store: Any) -> None:
-        """Give the rows to a table."""
-        store._adopt_rows(self._rows, self.size, self.disposal)
+        return self._journals.new(self._followed())
 
     def continues_as(self, fresh: Build) -> bool:
         """Convert rows again if `fresh` has further chunks of values for them."""
-        assert isinstance(fresh, TableBuild)
+        assert isinstance(fresh, RowsBuild)
         values, journal, known, chunks = self._conversion.values, self._journal, len(self._chunks), fresh._chunks
         if chunks == self._chunks:
             return True
@@ -84,8 +76,35 @@ class TableBuild(Build):
         self._chunks = chunks
         return True
 
-    def _first_pass(self, delta: Delta) -> Steps[None]:
-        return self._add(delta)
+    def _converted(self, keys: list[Key], rows: list[Row]) -> dict[Key, Row]:
+        pairs, without = zip(keys, rows, strict=True), self._conversion.without
+        return self._conversion.convert({k: row for k, row in pairs if k not in without} if without else dict(pairs))
+
+
+class TableBuild(RowsBuild):
+    """Converted rows in memory.
+
+    Attributes:
+        size: their estimated bytes, or 0 without `size_of`.
+        disposal: frees them. Every table that adopts them shares it.
+    """
+
+    def __init__(self, source: Source, conversion: Conversion, size_of: Callable[[Row], int] | None) -> None:
+        super().__init__(source, conversion)
+        self._rows: dict[Key, Row] = {}
+        self.size = 0
+        self._size_of = size_of
+        self.disposal = Disposal(self._rows, len(source._followed()))
+
+    def _followed(self) -> Any:
+        return self._rows
+
+    def hand_over(self, store: Any) -> None:
+        """Give the rows to a table."""
+        store._adopt_rows(self._rows, self.size, self.disposal)
+
+    def _first_pass(self) -> Steps[None]:
+        return self._add(self._listed_rows())
 
     def _later_pass(self, delta: Delta, changed: list[Key]) -> Steps[None]:
         rows, keeps_keys = self._rows, self._conversion.keeps_keys
@@ -116,10 +135,6 @@ class TableBuild(Build):
             rows.update(added)
             self.size += self._size(added)
             yield part.stop - part.start
-
-    def _converted(self, keys: list[Key], rows: list[Row]) -> dict[Key, Row]:
-        pairs, without = zip(keys, rows, strict=True), self._conversion.without
-        return self._conversion.convert({k: row for k, row in pairs if k not in without} if without else dict(pairs))
 
     def _size(self, rows: dict[Key, Row]) -> int:
         return 0 if self._size_of is None else sum(map(self._size_of, rows.values()))

@@ -160,12 +160,14 @@ class Contents:
             size = sum([_CACHE_ENTRY_BYTES + (self._size_of(row) if row else 0) for _, _, _, row in some])
             self.cache.replace({at: None if row is None else (key, row) for at, key, _, row in some}, size)
 
-    def fill(self, writes: Writes, indexes: Sequence[Index]) -> None:
-        """Change rows that no snapshot reads yet."""
-        for some in _batches(self._changes(writes, None)):
+    def fill(self, writes: Writes, indexes: Sequence[Index]) -> list[Key]:
+        """Change rows that no snapshot reads yet. Return the keys that had a row."""
+        changes = self._changes(writes, None)
+        for some in _batches(changes):
             self._write(some, indexes)
             self.versions.count += _growth(some)
         self.cache.clear()
+        return [key for _, key, old, _ in changes if old is not None]
 
     def _changes(self, writes: Writes, repeated: int | None) -> list[_Change]:
         stored_keys, changes = list(map(self.encode, writes)), []

@@ -48,6 +48,8 @@ def lookup(store: "DiskStore", index: Index, values: Collection[Any], snapshot: 
 def may_contain(store: "DiskStore", index: Index, values: Collection[Any], snapshot: int = NEWEST) -> bool:
     """See `Storage.may_contain`."""
     contents = store._contents
+    if contents.versions.latest > NEWEST:  # The stored rows are not all its own (:mod:`.successors`).
+        return bool(store.lookup(index, values, snapshot))
     if index.is_primary:
         return any(contents.rows.get_many(list(map(contents.encode, values)))) or bool(
             store.changed_keys(snapshot, values)

@@ -21,7 +21,7 @@ class PinnedRows(Mapping[Key, Row]):
             contents.versions.former_rows(snapshot),
             contents.versions.count_at(snapshot),
         )
-        self._batch_rows = contents.batch_rows
+        self.disk, self._batch_rows = contents.disk, contents.batch_rows
         self._writes = dict(writes) if isinstance(writes, dict) else writes
 
     def _committed(self, key: Key) -> Row | None:

@@ -12,7 +12,10 @@ from typing import Any, ClassVar, cast
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
-from exdbsql.engine.mvcc.disk import estimates, index_reads
+from exdbsql.engine.mvcc.builds.build import Build, Source
+from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.disk import estimates, index_reads, successors
+from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild, DiskTableBuild
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.dots import move_dots
 from exdbsql.engine.mvcc.disk.entry_keys import END, entry_keys
@@ -20,16 +23,17 @@ from exdbsql.engine.mvcc.disk.layouts import Columns
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.disk.ranges import stretches
 from exdbsql.engine.mvcc.disposal import Disposal, Footprint
+from exdbsql.engine.mvcc.history import forget_predecessors
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_scan import Branch
 from exdbsql.engine.mvcc.journal import Journal
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.shortcuts import Shortcuts
-from exdbsql.engine.mvcc.storage import NEWEST, Select, Writes
+from exdbsql.engine.mvcc.storage import NEWEST, Inheritance, Select, Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row, row_at
 from exdbsql.schema.base.allocator import release_when_quiet
-from exdbsql.schema.errors import InternalError
+from exdbsql.schema.errors import Error, InternalError
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.codec import is_identical
 
@@ -183,9 +187,12 @@ class DiskStore(TableStore):
     def apply_again(self, version: int, writes: Writes) -> None:
         self._apply(version, writes, True)
 
+    def _followed(self) -> Any:
+        return self._contents
+
     def _new_journal(self) -> Journal:
         """The journal has missed a bulk change if its `rows` are no longer the store's contents."""
-        return self._journals.new(cast(dict[Key, Row], self._contents))
+        return self._journals.new(self._followed())
 
     def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
         self._contents.versions.thin(open_snapshots)
@@ -194,6 +201,7 @@ class DiskStore(TableStore):
         contents = self._contents
         if contents.past:
             contents.past = [one for one in contents.past if floor is not None and one[0] > floor]
+            forget_predecessors(self, NEWEST if floor is None else floor)
         if self.moves:
             self.moves = [one for one in self.moves if floor is not None and one[0] > floor]
         if self._moved_at is not None and (floor is None or floor > self._moved_at):
@@ -212,6 +220,23 @@ class DiskStore(TableStore):
         self._moved_at = None
         release_when_quiet()
 
+    # New definitions
+
+    follow = successors.follow
+    serves = successors.serves
+
+    def build_rows(self, source: Source, conversion: Conversion) -> Build:
+        return DiskTableBuild(self, source, conversion)
+
+    def build_index(
+        self, index: Index, source: Source, duplicate: Callable[[Any], Error] | None, may_fail: bool
+    ) -> Build:
+        return DiskIndexBuild(self, index, source, duplicate, may_fail)
+
+    def inherit(self, old: TableStore, without: Collection[Key]) -> Inheritance:
+        self.inheritance = successors.DiskTakeover(self, old, without)
+        return self.inheritance
+
     @property
     def is_converting(self) -> bool:
         return False
@@ -224,6 +249,7 @@ class DiskStore(TableStore):
     def fill(self, writes: Writes) -> None:
         """Write rows and their index entries without versions: to a store that no reader knows, or after `begin_bulk`."""
         self._contents.fill(writes, self.secondary_indexes())
+        self._journals.abandon()
 
     def load(self, rows: Mapping[Key, Row]) -> None:
         rest = iter(rows.items())
@@ -276,6 +302,11 @@ def staged_like(store: TableStore, disk: Disk) -> DiskStore:
     staged = DiskStore(store.definition, 0, disk)
     staged.indexes = dict(store.indexes)
     return staged
+
+
+def place_on_disk(store: TableStore, disk: Disk) -> None:
+    """Make an empty table that nobody reads yet a `DiskStore`."""
+    DiskStore._adopt_contents(cast(DiskStore, store), Contents(store, disk))
 
 
 def open_saved(store: TableStore, disk: Disk, state: Sequence[Any]) -> None:

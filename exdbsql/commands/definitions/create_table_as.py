@@ -4,7 +4,7 @@ As in PostgreSQL, the table has no constraints. The query runs only on this node
 statement and the rows.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -89,13 +89,19 @@ def _add_rows(pending: PendingRows, table: Table, rows: Iterable[Row]) -> None:
 
 
 def collect_rows(
-    query: PlannedStatement, table: Table, pending: PendingRows, transaction: Transaction, values: Any
+    query: PlannedStatement,
+    table: Table,
+    pending: PendingRows,
+    transaction: Transaction,
+    values: Any,
+    convert: Callable[[Row], Row] | None = None,
 ) -> None:
     """Add the result of a query to the pending rows of a table. The query streams if they may spill."""
     may_stream = transaction._database.placement.allows_disk(table) and not query.writes
     run = query.statement.stream.get() if may_stream else None
     rows = None if run is None else run(transaction, values)
-    in_numeric_context(_add_rows, pending, table, query.statement.call(transaction, values) if rows is None else rows)
+    rows = query.statement.call(transaction, values) if rows is None else rows
+    in_numeric_context(_add_rows, pending, table, rows if convert is None else map(convert, rows))
 
 
 def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[PlannedStatement, tuple[Any, ...]]:

@@ -2,13 +2,17 @@
 
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
 from exdbsql.commands.context import CommandSession
+from exdbsql.commands.definitions.create_table_as import collect_rows
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize
+from exdbsql.engine.ddl.truncation import delete_each_row
+from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.catalog.view_text import column_positions
 from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
+from exdbsql.engine.txn.large.pending_rows import PendingRows
+from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import check_not_in_use
 from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
@@ -94,7 +98,9 @@ def _refresh(session: CommandSession, transaction: Transaction, name: str, with_
     transaction.below.access.require_owner(session.settings.current_user, ObjectKey("table", name))
     check_not_in_use(transaction, [name], "REFRESH MATERIALIZED VIEW")
     transaction.check_tables([name])
-    rows = _query_rows(session, transaction, store.definition) if with_data else []
+    rows = PendingRows(session.engine, store.definition)
+    if with_data:
+        _query_rows(session, transaction, store.definition, rows)
     # Concurrent refreshes conflict on the rows that they delete. Without rows they must conflict on the table.
     if rows and not transaction.count(store):
         transaction.emptied |= transaction.committed_tables([store])
@@ -103,8 +109,11 @@ def _refresh(session: CommandSession, transaction: Transaction, name: str, with_
             session, transaction, f"ALTER MATERIALIZED VIEW {quote_name(name)} WITH {'' if with_data else 'NO '}DATA"
         )
         store = transaction.table(name)
-    transaction.write(store, dict.fromkeys(transaction.keys(store)))
-    check_keys(transaction, store, insert_rows(transaction, store, rows))
+    if rows.is_spilled:
+        spill_table(transaction, store)
+    delete_each_row(session.engine, transaction, store)
+    for batch, _ in rows.batches():
+        check_keys(transaction, store, insert_rows(transaction, store, batch))
     transaction.end_statement()
     return len(rows)
 
@@ -115,22 +124,27 @@ def _query_of(session: CommandSession, view: Table) -> PlannedStatement:
     return _plan(session, shown_text(view.query or "", qualifying))
 
 
-def _query_rows(session: CommandSession, transaction: Transaction, view: Table) -> list[tuple[Any, ...]]:
-    """Run the query as the view's owner, in a security-restricted operation."""
+def _query_rows(session: CommandSession, transaction: Transaction, view: Table, pending: PendingRows) -> None:
+    """Collect the rows. The query runs as the view's owner, in a security-restricted operation."""
     query = _query_of(session, view)
     access = transaction.below.access
     owner = access.acl(ObjectKey("table", view.name)).owner
     for needed in query.statement.requirements:
         access.require(needed.role or owner, needed.key, needed.privilege)
     positions = column_positions([column.name for column in query.statement.columns or ()], view.column_names)
-    run = partial(session.run_nested, transaction, query, query.bind(None))
-    changing = transaction.changing
-    try:
-        transaction.changing += (view.name,)
-        rows = transaction.given_values.run_as(owner, run, restricted=True)
-    finally:
-        transaction.changing = changing
     columns = list(zip(positions, view.column_types, strict=True))
     found = [column.type for column in query.statement.columns or ()]
     places = [at for at, t in columns if (source := found[at]) and is_padded(source) and not is_padded(t)]
-    return [tuple(t.coerce(row[at]) for at, t in columns) for row in unpadded_rows(rows, places)]
+
+    def stored(row: Row) -> Row:
+        (row,) = unpadded_rows([row], places) if places else (row,)
+        return tuple([t.coerce(row[at]) for at, t in columns])
+
+    collect = partial(collect_rows, query, view, pending, convert=stored)
+    run = partial(session.run_nested, transaction, query, query.bind(None), collect)
+    changing = transaction.changing
+    try:
+        transaction.changing += (view.name,)
+        transaction.given_values.run_as(owner, run, restricted=True)
+    finally:
+        transaction.changing = changing

@@ -8,7 +8,7 @@ from functools import partial
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.syntax.control import Truncate
-from exdbsql.engine.ddl.truncation import replace_by_empty, replaceable
+from exdbsql.engine.ddl.truncation import delete_each_row, replace_by_empty, replaceable
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.definitions.utility_triggers import statement_triggers
 from exdbsql.engine.txn.constraints import changed_source_conflict
@@ -80,7 +80,7 @@ def _remove_rows(session: CommandSession, transaction: Transaction, stores: list
     replaced = replaceable(session.engine, transaction, stores)
     for store in stores:
         if store not in replaced:
-            transaction.write(store, dict.fromkeys(transaction.keys(store)))
+            delete_each_row(session.engine, transaction, store)
     if replaced:
         replace_by_empty(session.engine, transaction, replaced, session.settings.current_user)
         session.block.definitions_changed()  # An AFTER trigger must see the new tables.

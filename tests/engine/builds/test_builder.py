@@ -110,6 +110,7 @@ def content(index):
 
 
 @pytest.mark.parametrize("text", INDEXES)
+@pytest.mark.memory_store
 def test_an_index_follows_commits(make_database, text):
     for seed in range(15):
         db = make_database(TABLE, debug=False)
@@ -133,6 +134,7 @@ def test_an_index_follows_commits(make_database, text):
                     assert (key, row) in reader.seek_items(index, value) or index.is_null(value)
 
 
+@pytest.mark.memory_store
 def test_an_inverted_index_follows_commits(make_database):
     for seed in range(8):
         db = make_database(TABLE, debug=False)
@@ -171,6 +173,54 @@ def test_a_converted_table_follows_commits(make_database, key):
             store.check()
 
 
+class MovingWriter(Writer):
+    """The table moves to disk at some point, and then takes a few bulk commits."""
+
+    def publish(self, writes):
+        db, store, choice = self.db, self.store, self.rng.random()
+        if choice > 0.6:
+            db.placement.move_now(store)
+        if store.is_on_disk and choice < 0.02:
+            store.begin_bulk(db.head[0] + 1)
+            store.fill(writes)
+            writes = {}
+        super().publish(writes)
+
+
+@pytest.mark.parametrize("key", ["", "id", "many"])
+@pytest.mark.parametrize(
+    "definition", [INDEXES[5], INDEXES[7], "EXCLUDE USING gist (int4range(many, many + 1) WITH &&)"]
+)
+def test_builds_on_disk_end_like_builds_in_memory(make_database, key, definition):
+    added = f"CREATE {definition}" if "INDEX" in definition else f"ALTER TABLE t ADD {definition}"
+    made = Dictionary().with_all(parse_ddl(f"CREATE TABLE t ({COLUMNS}, PRIMARY KEY ({key or 'id'})); {added}"))
+
+    def make(old, builder):
+        store = TableStore(made.tables["t"], 1) if key else old
+        if key:
+            conversion = Conversion(
+                partial(rekeyed, old, store, change=None), key == "id", partial(duplicate_key, store)
+            )
+            builder.fill_table(store, old, conversion, "recipe")
+        return store, indexes_for(store, store.definition, made, builder=builder)
+
+    for seed in range(5):
+        db = make_database(TABLE, debug=False)
+        writer = MovingWriter(db, Random(f"{key} {definition} {seed}"))
+        if not seed:
+            writer.publish({300: (300, 1, 0, None), 301: (301, 1, 0, None)})
+        found = rehearsed(db, writer, partial(make, writer.store))
+        twin = TableStore(writer.store.definition, 0)
+        twin.load(writer.store.rows_at())
+        expected = outcome(partial(make, twin), Builder())
+        assert (found is None) == (expected is None), seed
+        if found is not None:
+            store, indexes = found
+            store.adopt_indexes(indexes)
+            store.check()
+            assert (store.is_on_disk, dict(store.rows_at())) == (writer.store.is_on_disk, expected[0].rows_at())
+
+
 @pytest.fixture
 def indexing(make_database):
     db = make_database(TABLE)
@@ -178,6 +228,7 @@ def indexing(make_database):
     return db, Writer(db, Random(0)), partial(build_index, db.tables["t"], made.indexes["i"], made)
 
 
+@pytest.mark.memory_store
 def test_a_completion_takes_the_entries_of_the_rehearsal(indexing):
     db, writer, make = indexing
     builds = Builds()
@@ -187,6 +238,7 @@ def test_a_completion_takes_the_entries_of_the_rehearsal(indexing):
     assert not writer.store._journals
 
 
+@pytest.mark.memory_store
 def test_another_recipe_gets_another_build(indexing):
     db, writer, make = indexing
     builds = Builds()
@@ -250,6 +302,7 @@ def test_rows_that_a_table_has_adopted_are_freed_only_with_that_table(monkeypatc
     assert sum(container is rows for container in started) == 1
 
 
+@pytest.mark.memory_store
 def test_only_a_large_table_gets_a_finalizer_when_it_is_dropped(monkeypatch):
     monkeypatch.setattr(disposal, "LARGE", 3)
     finalized = []

@@ -109,6 +109,7 @@ def test_unknown_tables_and_closed_databases(make_database: Make) -> None:
         db.begin()
 
 
+@pytest.mark.memory_store
 def test_the_memory_limit_fails_before_commit_and_loses_nothing(make_database: Make, write: Write) -> None:
     db = make_database(DDL, memory_limit=60_000)
     store = db.tables["t"]
@@ -133,6 +134,7 @@ def test_the_memory_limit_fails_before_commit_and_loses_nothing(make_database: M
     assert db.memory_used == 0
 
 
+@pytest.mark.memory_store
 def test_a_long_reader_costs_one_version_of_a_hot_row(make_database: Make, write: Write) -> None:
     db = make_database(DDL)
     write(db, "t", (1, "first"))

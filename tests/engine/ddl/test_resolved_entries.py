@@ -2,6 +2,7 @@
 
 import pytest
 
+import exdbsql.engine.query.prepare  # noqa: F401  # installs the compiler of definitions
 from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import changes_to_wire

@@ -9,7 +9,9 @@ import pytest
 import exdbsql
 from exdbsql.engine.ddl import truncation
 from exdbsql.engine.mvcc import converting_rows, table_scans
+from exdbsql.engine.mvcc.disk.moves import is_settled
 from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.engine.placement import settings
 
 INDEXES = ("(a)", "(a, s DESC)", "(lower(s)) WHERE a > 1", "USING gin (tags)")
 
@@ -153,6 +155,12 @@ class Run:
             self.finish_reader()
         self.con.close()
 
+    def move(self):
+        """Move the table to the other place, whatever the open transaction has borrowed from it."""
+        store = self.engine.tables["t"]
+        if not store.is_on_disk or (self.rng.random() < 0.4 and is_settled(store)):
+            list(self.engine.placement.move_steps(store, not store.is_on_disk))
+
     def read(self):
         """Begin an export and a scan of each ordered index, as a checkpoint and open cursors do."""
         if len(self.readers) > self.rng.randrange(3):
@@ -214,14 +222,19 @@ STEPS = {
     "seed",
     [0, *(pytest.param(seed, marks=pytest.mark.slow if seed < 4 else pytest.mark.soak) for seed in range(1, 60))],
 )
-def test_no_row_is_lost_or_changed(monkeypatch, tmp_path, seed):
+@pytest.mark.parametrize("moves", [0, 3])
+def test_no_row_is_lost_or_changed(monkeypatch, tmp_path, seed, moves):
+    if moves:
+        monkeypatch.setattr(
+            settings, "DEFAULT", settings.StorageSettings(cache=1 << 20, spill=(9000, None)[seed % 5 % 2])
+        )
     monkeypatch.setattr(converting_rows, "STEP_ROWS", 1)
     monkeypatch.setattr(converting_rows, "LONG_STEP_ROWS", 2)
     monkeypatch.setattr(truncation, "FEW_ROWS", 5)
     monkeypatch.setattr(table_scans, "LISTED_ROWS", 5)
     run = Run(seed, tmp_path / "db")
     try:
-        for step in run.rng.choices(list(STEPS), list(STEPS.values()), k=120):
+        for step in run.rng.choices([*STEPS, Run.move], [*STEPS.values(), moves], k=120):
             step(run)
             run.compare()
     finally:

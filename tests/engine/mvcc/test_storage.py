@@ -11,9 +11,9 @@ from exdbsql.database.database import Database
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.borrowed_store import BorrowedStore
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.disk.moves import MoveToDisk, MoveToMemory
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import ALL_GROUPS
 from exdbsql.engine.mvcc.inverted_index import with_companions
@@ -23,6 +23,7 @@ from exdbsql.engine.mvcc.shortcuts import Shortcuts
 from exdbsql.engine.mvcc.storage import View
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import ROWS
+from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.rebuilds import build_index, empty_index
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.values.array import Array
@@ -30,14 +31,14 @@ from exdbsql.schema.values.array import Array
 DEFAULTS = {name: method for name, method in vars(Shortcuts).items() if not name.startswith("_")}
 STORES = [TableStore, type("WithoutShortcuts", (TableStore,), DEFAULTS)]
 
-DICTIONARY = load_dictionary("""
-    CREATE TABLE t (id integer PRIMARY KEY, a integer, b integer NOT NULL, tags integer[]);
+INDEXES_SQL = """
     CREATE INDEX by_a ON t (a);
     CREATE INDEX by_both ON t (b, id);
     CREATE INDEX by_tags ON t USING gin (tags);
-""")
+"""
+DICTIONARY = load_dictionary(f"CREATE TABLE t (id int PRIMARY KEY, a int, b int NOT NULL, tags int[]); {INDEXES_SQL}")
 INDEXES = with_companions(DICTIONARY.table("t"), DICTIONARY)
-OTHER = load_dictionary("CREATE TABLE t (added text, id integer PRIMARY KEY, b integer, a integer, tags integer[])")
+OTHER = load_dictionary(f"CREATE TABLE t (added text, id int PRIMARY KEY, b int, a int, tags int[]); {INDEXES_SQL}")
 TO_OTHER = Projection(4, (None, 0, 2, 1, 3), ("x", None, None, None, None))
 FROM_OTHER = Projection(5, (1, 3, 2, 4), [None] * 4)
 TAGS = [Array([tag]) for tag in range(9)]
@@ -93,8 +94,13 @@ class History:
                 yield view, changed(rows, writes)
 
 
+def beside(old, table, version):
+    """An empty store in the place of another."""
+    return DiskStore(table, version, DISK) if old.is_on_disk else type(old)(table, version)
+
+
 def successor(old, dictionary, projection, version, without=()):
-    store = type(old)(dictionary.table("t"), version)
+    store = beside(old, dictionary.table("t"), version)
     store.adopt_indexes({one.name: empty_index(store, one, dictionary) for one in INDEXES})
     inheritance = store.inherit(old, without)
     inheritance.rows(projection)
@@ -316,7 +322,7 @@ def test_a_build_converts_the_rows(history, store):
     def negated(rows):
         return {-key: (-key, *row[1:]) for key, row in rows.items()}
 
-    new = type(store)(store.definition, 4)
+    new = beside(store, store.definition, 4)
     Builder().fill_table(new, store, Conversion(negated, False, IntegrityError), None)
     assert dict(new.rows_at()) == negated(history.rows[-1])
 
@@ -351,26 +357,26 @@ def test_both_stores_of_a_takeover_stay_exact(history, store):
         new.convert_some()
         check_reads(new, version - 1, before)
         check_reads(new, version, rows := changed(rows, writes))
-        assert list(new.rows_at()) == list(rows)
+        assert list(new.rows_at()) == (sorted if new.is_on_disk else list)(rows)
         new.check()
     assert not new.is_converting
     for snapshot, rows in enumerate(history.rows):
         check_reads(store, snapshot, rows)
 
 
-def test_a_borrower_ignores_later_commits(history, store):
-    borrower = BorrowedStore(OTHER.table("t"), store, 3, TO_OTHER)
-    borrower.adopt_indexes({one.name: empty_index(borrower, one, OTHER) for one in INDEXES})
-    for name, index in borrower.indexes.items():
-        borrower.borrow_entries(index, store.indexes[name])
+@pytest.mark.parametrize("snapshot", [1, 3])
+def test_a_borrower_ignores_later_commits(history, store, snapshot):
+    altered = AlteredTable.unaltered(store, snapshot)
+    altered.borrow(OTHER.table("t"), OTHER, TO_OTHER, store.indexes)
+    borrower = altered.store
     for count in (4, 300, 1):
-        check_reads(borrower, 3, in_other_layout(history.rows[3]))
+        check_reads(borrower, snapshot, in_other_layout(history.rows[snapshot]))
         history.commit(history.writes(count))
 
 
 def test_an_emptied_table_serves_older_snapshots(history):
     for version in (4, 6):
-        old, history.store = history.store, type(history.store)(DICTIONARY.table("t"), version)
+        old, history.store = history.store, beside(history.store, DICTIONARY.table("t"), version)
         history.store.adopt_indexes({one.name: empty_index(history.store, one, DICTIONARY) for one in INDEXES})
         history.store.rebuilt_at = version
         history.store.follow(old)

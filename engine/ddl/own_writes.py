@@ -1,0 +1,80 @@
+"""Carries a transaction's writes over to the private table that its DDL makes. Spilled writes stay on disk."""
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.mvcc.batches import batches_of
+from exdbsql.engine.mvcc.derived_rows import row_batches, without_keys
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.storage import Writes
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.altered_table import AlteredTable
+from exdbsql.engine.txn.large.spilling import spill_table
+from exdbsql.engine.txn.rebuilds import RowChange, duplicate_key, rekeyed
+from exdbsql.schema.base.preemption import yielding
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.transaction import Transaction
+
+
+def move_writes(transaction: "Transaction", old: TableStore, private: TableStore, change: RowChange | None) -> None:
+    """Repeat the writes to `old` in a private table with the same keys, and check them against its indexes."""
+    former = transaction.by_table.get(old) or Overlay(old)
+    own, moved = former.writes, _new_overlay(transaction, private, former.is_spilled)
+    moved.size = former.size
+    if change is None and isinstance(own, SpilledWrites) and own.has_form_of(private):
+        moved.writes = own.copy()
+    else:
+        for batch in batches_of(own):
+            items = yielding(batch.items())
+            moved.put_many({key: row if row is None or change is None else change(row) for key, row in items})
+    constraints.check_statement(moved, moved.writes, transaction.snapshot)
+
+
+def rewrite_rows(
+    transaction: "Transaction",
+    previous: AlteredTable,
+    own: Writes,
+    private: TableStore,
+    change: RowChange,
+    keeps_deletions: bool,
+    is_large: bool,
+) -> None:
+    """Write the rows of `previous` and `own`, converted, to an empty private table.
+
+    With `keeps_deletions`, each old key that gets no row is written as a deletion.
+
+    Raises:
+        IntegrityError, DataError: a row does not fit.
+    """
+    moved = _new_overlay(transaction, private, is_large or isinstance(own, SpilledWrites))
+    done, total, pacing = 0, len(previous.rows()) + len(own), transaction.pacing()
+    for seen in _seen_batches(previous, own):
+        transaction.own_builds().progress = f"rewriting table {private.name}", done, total
+        rows = rekeyed(previous.store, private, {key: row for key, row in seen.items() if row is not None}, change)
+        writes = {**dict.fromkeys(seen), **rows} if keeps_deletions else rows
+        for key, earlier in moved.previous(writes).items():
+            if earlier is not None and writes.pop(key) is not None:
+                raise duplicate_key(private, key)
+        moved.put_many(writes)
+        done += len(seen)
+        pacing.pause()
+    constraints.check_statement(moved, moved.writes, transaction.snapshot)
+
+
+def _seen_batches(table: AlteredTable, own: Writes) -> Iterator[Writes]:
+    committed = (rekeyed(table.origin, table.store, batch, None) for batch in row_batches(table.rows()))
+    if isinstance(table.rows(), dict) and isinstance(own, dict):  # An updated row keeps its place in scans.
+        yield {**next(committed), **own}
+    else:
+        yield from (without_keys(batch, own) for batch in committed)
+        yield from batches_of(own)
+
+
+def _new_overlay(transaction: "Transaction", private: TableStore, is_spilled: bool) -> Overlay:
+    overlay = transaction.by_table[private] = Overlay(private)
+    if is_spilled:
+        spill_table(transaction, private)
+    return overlay

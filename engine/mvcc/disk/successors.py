@@ -1,0 +1,114 @@
+"""Gives the store of a table's next definition the key spaces of the previous one, at a constant cost.
+
+- A transaction's private table *borrows* a pinned state of them.
+- The committed successor *takes them over*. The old store keeps a frozen generation for its readers.
+- The empty successor after TRUNCATE *follows* the old store, whose generations become its own earlier ones.
+"""
+
+from collections.abc import Collection, Mapping
+from contextlib import AbstractContextManager
+from copy import copy
+from typing import TYPE_CHECKING, Any
+from weakref import WeakKeyDictionary
+
+from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.old_versions import OldVersions
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.projection import Projection
+from exdbsql.engine.mvcc.storage import AFTER_ALL, Writes
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.disk.store import DiskStore
+
+
+class _Patched(Contents):
+    """Read-only contents in which some rows differ from the stored ones.
+
+    The stored rows count as a change after every snapshot, so all readers take `patches` for their old versions.
+    """
+
+    def __init__(self, stored: Contents, patches: Writes, count: int) -> None:
+        vars(self).update(vars(stored))
+        self._patches, self.versions = patches, OldVersions(count)
+        if patches:
+            self.versions.record(AFTER_ALL, patches, count)
+
+    def get(self, key: Key) -> Row | None:
+        return self._patches[key] if key in self._patches else super().get(key)
+
+
+def borrow(
+    store: "DiskStore", lender: TableStore, snapshot: int, projection: Projection, lent: Mapping[Index, Index]
+) -> None:
+    """Let a new, read-only store show the rows of an open snapshot. `lent` has the lender's index for some of its own."""
+    seen = lender._contents.at(snapshot)
+    pinned = seen.projected(store, projection)
+    pinned.rows = seen.rows.pinned()
+    for index in store.indexes.values():
+        pinned.spaces[index] = seen.space_of(lent[index]).pinned() if index in lent else store.disk.new_space()
+    # This comes last, so that it covers the commits that the pins have seen.
+    changed = seen.versions.former_rows(snapshot)
+    patches = {key: None if row is None else projection.convert(row) for key, row in changed.items()}
+    store._adopt_contents(_Patched(pinned, patches, seen.versions.count_at(snapshot)))
+
+
+class DiskTakeover:
+    """The :class:`~exdbsql.engine.mvcc.storage.Inheritance` of a store on disk."""
+
+    def __init__(self, store: "DiskStore", old: TableStore, without: Collection[Key]) -> None:
+        self._store, self._old = store, old._contents
+        self._omitted = {key: row for key in without if (row := old.newest(key)) is not None}
+        self._count = old.count() - len(self._omitted)
+        self._projection: Projection | None = None
+        self._indexes: dict[Index, Index] = {}
+
+    def rows(self, projection: Projection) -> None:
+        """See `Inheritance`."""
+        self._projection, store = projection, self._store
+        store._adopt_contents(
+            _Patched(self._old.projected(store, projection), dict.fromkeys(self._omitted), self._count)
+        )
+
+    def entries(self, index: Index, former: Index) -> None:
+        """See `Inheritance`. Readers skip the entries of omitted rows."""
+        self._store._contents.spaces[index] = self._old.space_of(former)
+        self._indexes[index] = former
+
+    def complete(self, version: int) -> None:
+        """See `Inheritance`."""
+        store, live = self._store, self._old.fork()
+        # These rows need not fit the expressions of the new indexes.
+        live.fill(dict.fromkeys(self._omitted), list(self._indexes.values()))
+        live.versions.count = self._count
+        contents = store._contents if self._projection is None else live.projected(store, self._projection)
+        contents.spaces.update({index: live.space_of(former) for index, former in self._indexes.items()})
+        store._adopt_contents(contents)
+        store.changed_at = version
+
+
+def follow(store: "DiskStore", old: TableStore) -> None:
+    """See `Storage.follow`. A generation builds the entries of an index with expressions again if a reader needs them."""
+    alike = {
+        index: former
+        for name, index in store.indexes.items()
+        if (former := old.indexes.get(name)) is not None
+        and not (index.is_computed or former.is_computed)
+        and (index.definition, index.method) == (former.definition, former.method)
+    }
+    for end, generation in (*old._contents.past, (store.rebuilt_at, old._contents)):
+        own, spaces = copy(generation), generation.spaces
+        own.past = []
+        own.spaces = WeakKeyDictionary({index: spaces[former] for index, former in alike.items() if former in spaces})
+        store._contents.past.append((end, own))
+    store._predecessor = old
+
+
+def serves(store: "DiskStore", snapshot: int, commit_lock: AbstractContextManager[Any]) -> bool:
+    """See `Storage.serves`."""
+    if store._predecessor is not None:
+        with commit_lock:
+            while store.rebuilt_at > snapshot and (old := store._predecessor) is not None:
+                store.rebuilt_at, store._predecessor = old.rebuilt_at, old._predecessor
+    return store.rebuilt_at <= snapshot
