@@ -1,22 +1,30 @@
 """The operator classes of built-in types: jsonb and arrays, and those that only EXCLUDE constraints need.
 
 A scalar in a document has one term: the hash of the scalar and of the keys that lead to it. ``jsonb_ops`` also has the
-top-level keys as terms. A hash is valid within one process only, and index entries never leave the process.
+top-level keys as terms. Python's hash is fast, but valid within one process only, so entries on disk have a CRC.
 """
 
 from collections.abc import Callable, Hashable, Iterable
 from functools import partial
 from typing import Any, Final
+from zlib import crc32
 
 from exdbsql.engine.mvcc.operator_classes import AtLeast, OperatorClass, Search, Term, all_of, any_of
+from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.jsonb import Jsonb
 
 _ROOT: Final = 0
 _EMPTY: Final = ("no elements",)
 
+_Digest = Callable[[tuple[Any, ...]], int]
 
-def _path_terms(document: Jsonb) -> list[Hashable]:
+
+def _crc(parts: tuple[Any, ...]) -> int:
+    return crc32(encode_key(parts))
+
+
+def _path_terms(document: Jsonb, digest: _Digest = hash) -> list[Hashable]:
     terms: list[Hashable] = []
     root = document.root
     pending: list[tuple[int, Any]] = [(_ROOT, root if type(root) is dict else [root])]
@@ -24,31 +32,33 @@ def _path_terms(document: Jsonb) -> list[Hashable]:
         if type(container) is dict:
             for key, node in container.items():
                 if type(node) is dict or type(node) is list:
-                    pending.append((hash((path, key)), node))
+                    pending.append((digest((path, key)), node))
                 else:
-                    terms.append(hash((path, key, node)))
+                    terms.append(digest((path, key, node)))
         else:
             for node in container:
                 if type(node) is dict or type(node) is list:
                     pending.append((path, node))
                 else:
-                    terms.append(hash((path, node)))
+                    terms.append(digest((path, node)))
     return terms
 
 
-def _path_and_key_terms(document: Jsonb) -> list[Hashable]:
-    terms, root = _path_terms(document), document.root
+def _path_and_key_terms(document: Jsonb, digest: _Digest = hash) -> list[Hashable]:
+    terms, root = _path_terms(document, digest), document.root
     if type(root) is dict:
         terms += root
     return terms
 
 
-def _has_all(terms: Callable[[Any], Iterable[Hashable]], operand: Any) -> Search:
-    return all_of(map(Term, terms(operand)))
+def _has_all(terms: Callable[[Jsonb, _Digest], Iterable[Hashable]], operand: Jsonb) -> Search:
+    parts = tuple(map(Term, terms(operand, hash)))
+    return AtLeast(len(parts), parts, False, lambda: all_of(map(Term, terms(operand, _crc))))
 
 
 def _has_key(key: str) -> Search:
-    return any_of((Term(key), Term(hash((_ROOT, key)))))
+    member, element = Term(key), (_ROOT, key)
+    return AtLeast(1, (member, Term(hash(element))), False, lambda: any_of((member, Term(_crc(element)))))
 
 
 def _has_keys(combine: Callable[[Iterable[Search]], Search], keys: Array) -> Search:
@@ -78,6 +88,7 @@ CLASSES: Final = (
         "jsonb",
         is_default=True,
         terms=_path_and_key_terms,
+        terms_on_disk=partial(_path_and_key_terms, digest=_crc),
         searches={
             "@>": partial(_has_all, _path_and_key_terms),
             "=": partial(_has_all, _path_and_key_terms),
@@ -91,6 +102,7 @@ CLASSES: Final = (
         "gin",
         "jsonb",
         terms=_path_terms,
+        terms_on_disk=partial(_path_terms, digest=_crc),
         searches=dict.fromkeys(("@>", "="), partial(_has_all, _path_terms)),
     ),
     OperatorClass(

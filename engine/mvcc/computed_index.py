@@ -70,6 +70,7 @@ class ComputedIndex(Index):
         known: the values that running commits have computed for a costly index.
         created_at: the log position from which every origin has had the index, as far as this node knows.
         failure: the last error of the expression for a committed row, or None.
+        is_reviewed: whether its entries come from a checkpoint, at which they had no conflicts.
         warnings: the kinds of problem that have been reported.
     """
 
@@ -80,6 +81,7 @@ class ComputedIndex(Index):
         "failure",
         "inputs",
         "is_constraint",
+        "is_reviewed",
         "known",
         "may_read_zones",
         "variants",
@@ -111,6 +113,7 @@ class ComputedIndex(Index):
         self.is_constraint = definition.unique or definition.exclusion is not None
         self.inputs = read_positions(table, definition)
         self.may_read_zones = function.may_read_zones
+        self.is_reviewed = False
         self.created_at = 0
         self.failure: Error | None = None
         self.warnings: set[str] = set()
@@ -130,10 +133,12 @@ class ComputedIndex(Index):
 
     def rivals(self, value: Any) -> list[Key]:
         """Return the keys of the newest rows beside which no other row may have this value."""
-        return self._keys(value) if self.unique and not self.is_null(value) else []
+        return self.store.lookup(self, (value,)) if self.unique and not self.is_null(value) else []
 
     def has_conflicts(self, rows: Iterable[Row | None] | None) -> bool:
         """Whether one of these committed rows, or of all, violates the constraint."""
+        if rows is None and self.store.is_on_disk:
+            rows = () if self.is_reviewed else self.store.rows_at().values()
         values = self._buckets if rows is None else map(self.value_of, filter(None, rows))
         return any(len(self.rivals(value)) > 1 for value in values)
 

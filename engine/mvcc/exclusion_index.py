@@ -148,11 +148,9 @@ class ExclusionIndex(ComputedIndex):
             return _ColumnEntries(self.comparison, is_ordered)
         return _GroupedEntries(self.comparison, self.order, self.split, is_ordered)
 
-    def conflicting(self, value: Any) -> list[tuple[Any, Key]]:
+    def conflicting(self, value: Any) -> Iterable[tuple[Any, Key]]:
         """Return the (value, key) pairs of the newest rows that conflict with a value."""
-        entries = self._entries
-        assert isinstance(entries, SearchedEntries)
-        return [] if value is OUTSIDE else entries.conflicting(value)
+        return [] if value is OUTSIDE else self.store.conflicting(self, value)
 
     def rivals(self, value: Any) -> list[Key]:
         """Like `ComputedIndex.rivals`."""

@@ -10,7 +10,7 @@ from exdbsql.engine.mvcc.keys import canonical
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.term_search import Condition, find
 from exdbsql.engine.mvcc.versions import Key
-from exdbsql.schema.values.spans import span_of_point
+from exdbsql.schema.values.spans import Span, span_of_point
 from exdbsql.schema.values.typed_value import TypedValue
 
 if TYPE_CHECKING:
@@ -40,8 +40,7 @@ def search(
         if keys is None:
             return None
         if overlay is not None:
-            own = None if len(overlay.writes) <= _FEW_WRITES else find(overlay.entries(index), conditions, maxsize)
-            keys += overlay.writes if own is None else own
+            keys += own_candidates(overlay, index, conditions)
         if store.changed_at > snapshot:
             keys += index.changed_keys(snapshot)
         elif not found and overlay is None:
@@ -51,10 +50,21 @@ def search(
     return found
 
 
-def _overlapping_keys(
-    index: ExclusionIndex, conditions: Sequence[tuple[int, Any]], snapshot: int, overlay: Overlay | None, most: int
-) -> list[Key] | None:
-    """Return keys that include those of all visible matches of a query, or None if it must scan the table."""
+def own_candidates(
+    overlay: Overlay, index: InvertedIndex | ExclusionIndex, conditions: Sequence[Condition]
+) -> Iterable[Key]:
+    """Return keys that include those of all matches among the reader's own writes."""
+    found: list[Key] | None = None
+    if len(overlay.writes) > _FEW_WRITES:
+        if isinstance(index, InvertedIndex):
+            found = find(overlay.entries(index), conditions, maxsize)
+        elif probe := overlap_probe(index, conditions):
+            found = overlay.entries(index).overlapping(*probe, maxsize)
+    return overlay.writes if found is None else found
+
+
+def overlap_probe(index: ExclusionIndex, conditions: Sequence[tuple[int, Any]]) -> tuple[list[Any] | None, Span] | None:
+    """Return the groups of a query, or None for all, and the span that its matches overlap. None if it has no span."""
     comparison, operands = index.comparison, {at: canonical(search.term) for at, search in conditions}
     operand = operands[comparison.leading or 0]
     if hasattr(operand, "span"):
@@ -63,13 +73,18 @@ def _overlapping_keys(
         span = None if isinstance(operand, TypedValue) else span_of_point(operand)
     if span is None:  # every range contains the empty one
         return None
-    groups = [comparison.group_of(operands)] if all(at in operands for at in comparison.equal) else None
-    entries = index._entries
+    return [comparison.group_of(operands)] if all(at in operands for at in comparison.equal) else None, span
+
+
+def _overlapping_keys(
+    index: ExclusionIndex, conditions: Sequence[Condition], snapshot: int, overlay: Overlay | None, most: int
+) -> list[Key] | None:
+    """Return keys that include those of all visible matches of a query, or None if it must scan the table."""
+    entries, probe = index._entries, overlap_probe(index, conditions)
     assert isinstance(entries, SearchedEntries)
-    keys = entries.overlapping(groups, span, most)
+    keys = probe and entries.overlapping(*probe, most)
     if keys is not None and overlay is not None:
-        is_small = len(overlay.writes) <= _FEW_WRITES
-        keys += overlay.writes if is_small else overlay.entries(index).overlapping(groups, span, maxsize)
+        keys += own_candidates(overlay, index, conditions)
     if keys is not None and index.store.changed_at > snapshot:
         gone = index._former_values()
         keys += [key for value in list(gone) for key in list(gone[value])]

@@ -45,12 +45,13 @@ class Overlap:
 class AtLeast:
     """The rows that match `count` or more of the parts. A count of 0 matches every row.
 
-    A class must not nest it more than 50 deep.
+    A class must not nest it more than 50 deep. A class with `terms_on_disk` gives the search for these in `on_disk`.
     """
 
     count: int
     parts: "tuple[Search, ...]"
     is_exact: bool = False
+    on_disk: "Callable[[], Search] | None" = None
 
 
 Search: TypeAlias = Term | Prefix | Overlap | AtLeast
@@ -88,6 +89,8 @@ class OperatorClass:
             no entry, nor do ``=``, ``&&``, ``@@``, ``%`` and ``-|-``, which are symmetric.
         excludes: the operators that an EXCLUDE constraint may use.
         check: raises an error if a new index cannot have this column type or these WITH options.
+        terms_on_disk: replaces `terms` for a table on disk, if these differ between processes. Stored terms are SQL
+            values or tuples of them. A release that changes them must raise ``outside_data.RESULTS_VERSION``.
     """
 
     name: str
@@ -100,3 +103,4 @@ class OperatorClass:
     commutators: Mapping[str, str] = field(default_factory=dict)
     excludes: tuple[str, ...] = ()
     check: Callable[[SqlType, Mapping[str, str]], None] | None = None
+    terms_on_disk: Callable[[Any], Iterable[Hashable]] | None = None

@@ -16,7 +16,7 @@ Index reads take a `View`, so the store merges the reader's own writes with its 
 pass the hidden entries again in each read, and a transaction that consumes a queue would take quadratic time.
 
 A store may also offer :mod:`.shortcuts`. The interface leaves out what stays in memory with any store: the table's
-definition, its certification history, its dots, the conflict sets of EXCLUDE constraints and the accounting of memory.
+definition, its certification history, its dots and the accounting of memory.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_scan import Branch
 from exdbsql.engine.mvcc.overlay import Overlay
@@ -150,6 +151,9 @@ class Storage(Protocol):
     def search(self, branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int) -> list[Key] | None:
         """Return distinct keys that include those of all matches, or None if an index may have more than `most`."""
 
+    def conflicting(self, index: ExclusionIndex, value: Any) -> Iterable[tuple[Any, Key]]:
+        """Return the (value, key) pairs of the newest rows that conflict with a value."""
+
     # Estimates, whose cost does not grow with the table
 
     def count(self) -> int:
@@ -183,6 +187,9 @@ class Storage(Protocol):
 
     def load(self, rows: Mapping[Key, Row]) -> None:
         """Import the rows of a table that no reader knows yet. The caller gives them up, and builds the indexes."""
+
+    def rebuild_index(self, index: Index) -> None:
+        """Compute all entries of an index again, in one step. No query may be using the index."""
 
     def build_rows(self, source: Source, conversion: Conversion) -> Build:
         """Return a build that fills this new table with converted rows."""

@@ -306,6 +306,11 @@ class TableStore(Shortcuts, Storage):
         keys = list(chains) if among is None else filter(chains.__contains__, among)
         return [key for key in keys if chains[key][0] > snapshot]
 
+    def conflicting(self, index: ExclusionIndex, value: Any) -> Iterable[tuple[Any, Key]]:
+        entries: Any = index._entries
+        found: list[tuple[Any, Key]] = entries.conflicting(value)
+        return found
+
     def may_contain(self, index: Index, values: Collection[Any], snapshot: int = NEWEST) -> bool:
         newest = self._rows if index.is_primary else index._buckets
         if newest and not newest.keys().isdisjoint(values):
@@ -436,6 +441,9 @@ class TableStore(Shortcuts, Storage):
                 if before is not None:
                     index.note_gone(index.value_of(before), key, version)
             index.rebuild()
+
+    def rebuild_index(self, index: Index) -> None:
+        index.rebuild()
 
     def apply_many(self, version: int, writes: Mapping[Key, Any], changes_indexes: Callable[..., bool]) -> int:
         """Apply the deletions, updates and inserts among `writes` as one batch each."""

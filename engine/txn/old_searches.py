@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 from weakref import ref
 
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.inverted_scan import Branch
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.scan_state import scan_state
@@ -32,6 +33,8 @@ def search_old(
     if former is not None:
         others = store.search(branches, version, former, most)
         return None if others is None else list(dict.fromkeys(keys + others))
+    if isinstance(store, DiskStore) and store.has_bulk_change_after(version):  # `keys` lacks the rows of that change.
+        return keys
     if min(len(keys), store.version_count()) > _MANY_CANDIDATES:
         if searches + 1 >= _PLAIN_SEARCHES:
             changed = store.changed_keys(version, keys)

@@ -2,12 +2,16 @@
 
 A row is stored under its encoded key. An index entry is the encoded value followed by the row's encoded key, and maps to
 that key. A value of several columns is the concatenation of its parts, so a prefix of the columns is a prefix of bytes.
+Inverted indexes and EXCLUDE constraints have the entries of :mod:`.search_keys`.
 """
 
 from collections.abc import Callable, Collection, Iterable
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.disk.search_keys import conflict_entries, postings
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.inverted_index import InvertedIndex
 from exdbsql.engine.mvcc.keys import TOP
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.versions import Row
@@ -41,9 +45,12 @@ def entry_keys(index: Index, stored_key: bytes, row: Row, value_of: Callable[[Ro
     """Return the entries of one row in an index."""
     if index.is_primary:
         return (stored_key,)
-    if index.is_inverted or (value := value_of(row)) is OUTSIDE:
+    if (value := value_of(row)) is OUTSIDE:
         return ()
-    return (encode_value(index, value) + stored_key,)
+    if isinstance(index, InvertedIndex):
+        return postings(index, value, stored_key)
+    entry = encode_value(index, value) + stored_key
+    return (entry, *conflict_entries(index, value, stored_key)) if isinstance(index, ExclusionIndex) else (entry,)
 
 
 class Resumption(tuple[Any, bool]):

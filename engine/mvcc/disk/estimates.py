@@ -111,5 +111,10 @@ def stored_bytes(store: "DiskStore", index: Index | None = None) -> int:
     contents = store._contents
     if index is None:
         return contents.row_bytes
-    entries, rows = _sampled_entries(contents, index)
-    return sum(map(len, entries)) * contents.versions.count // rows
+
+    def per_row() -> float:
+        rows = _sampled(contents, contents.versions.count)
+        sizes = [sum(map(len, entry_keys(index, key, row, index.value_of))) for key, row in rows]
+        return sum(sizes) / (len(sizes) or 1)
+
+    return round(_remembered(contents, (ref(index), "bytes"), per_row) * contents.versions.count)

@@ -5,7 +5,7 @@ Transactions and plans refer to a table by its store, so a move keeps the object
 touches rows.
 """
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from itertools import chain, islice, repeat
 from typing import Any, ClassVar, cast
@@ -14,7 +14,7 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.disk import estimates, index_reads, successors
+from exdbsql.engine.mvcc.disk import conflicts, estimates, index_reads, inverted_scan, successors
 from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild, DiskTableBuild
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.dots import move_dots
@@ -23,11 +23,10 @@ from exdbsql.engine.mvcc.disk.layouts import Columns
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.disk.ranges import stretches
 from exdbsql.engine.mvcc.disposal import Disposal, Footprint
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.history import forget_predecessors
 from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.inverted_scan import Branch
 from exdbsql.engine.mvcc.journal import Journal
-from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.shortcuts import Shortcuts
 from exdbsql.engine.mvcc.storage import NEWEST, Inheritance, Select, Writes
 from exdbsql.engine.mvcc.table import TableStore
@@ -76,6 +75,7 @@ class DiskStore(TableStore):
     may_contain = index_reads.may_contain
     seek = index_reads.seek
     read_range = index_reads.read_range
+    search = inverted_scan.search
     estimate_value = estimates.estimate_value
     estimate_range = estimates.estimate_range
     distinct = estimates.distinct
@@ -119,8 +119,12 @@ class DiskStore(TableStore):
             for at in range(0, len(keys), size):
                 yield keys[at : at + size], rows[at : at + size]
 
-    def search(self, branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int) -> list[Key] | None:
-        return None
+    def conflicting(self, index: ExclusionIndex, value: Any) -> Iterable[tuple[Any, Key]]:
+        return conflicts.conflicting(self._contents, index, value)
+
+    def has_bulk_change_after(self, snapshot: int) -> bool:
+        """Whether a snapshot reads an earlier generation."""
+        return any(end > snapshot for end, _ in self._contents.past)
 
     def items_between(self, low: Key | None, high: Key | None) -> Iterator[tuple[Key, Row]]:
         """Yield the newest keys and rows from `low` to before `high`, in key order. None is no bound."""
@@ -255,6 +259,10 @@ class DiskStore(TableStore):
         rest = iter(rows.items())
         while batch := dict(islice(rest, self._contents.batch_rows)):
             self.fill(batch)
+
+    def rebuild_index(self, index: Index) -> None:
+        self._contents.spaces.pop(index, None)
+        self._contents.space_of(index)
 
     def begin_bulk(self, version: int) -> None:
         """Let `fill` write the changes of `version`. No other commit may change the table before that is published."""
