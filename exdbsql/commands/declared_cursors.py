@@ -210,7 +210,7 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         session.plan_query(statement.query, statement.parameters)
     elif session.plan(statement.query, statement.parameters).changes_rows and statement.hold:
         raise NotSupportedError("DECLARE CURSOR WITH HOLD does not support locking clauses")
-    shape, first, _, more = session.open_query(statement.query, statement.parameters)
+    shape, first, _, more = session.open_query(statement.query, statement.parameters, scrolls=bool(statement.scroll))
     backward = statement.scroll is not False
     rows = ResultRows(first or [], more, session.history_bytes if backward else 0)
     if isinstance(more, FilePages):

@@ -107,13 +107,15 @@ class Pipeline:
             if not outer:
                 running.started = 0.0
 
-    def open_query(self, sql: str, parameters: Parameters) -> Answer:
+    def open_query(self, sql: str, parameters: Parameters, *, scrolls: bool = False) -> Answer:
         """Like `run`, for a cursor. In a transaction block, a query with effects computes no row yet."""
         outer, self.streams.demand = self.streams.demand, None if self._block.autocommitting else 0
+        was_enabled = self.streams.is_enabled
+        self.streams.is_enabled &= not scrolls  # It keeps all rows, and only a complete result can be a file.
         try:
             return self.run(sql, parameters)
         finally:
-            self.streams.demand = outer
+            self.streams.demand, self.streams.is_enabled = outer, was_enabled
 
     def _plan_or_run_utility(self, sql: str, parameters: Parameters) -> PlannedStatement | Answer:
         """Return the plan of a text, or run a statement that has no plan."""

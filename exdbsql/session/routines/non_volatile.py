@@ -17,7 +17,7 @@ class NonVolatilePlan(NestedPlan):
         """As `NestedPlan.run`."""
         start = txn.statement_start
         if start is None or (start.snapshot == txn.snapshot and not start.has_written(self.plan().tables)):
-            return NestedPlan.run(self, txn, values)
+            return NestedPlan.run(self, txn, values, spools)
         if self._at_start is None:
             variables = copy(self._variables)
             variables.reads_statement_start = True
@@ -26,4 +26,4 @@ class NonVolatilePlan(NestedPlan):
         given = dict(zip(self.uses, values, strict=False))
         if not given.keys() >= set(self._at_start.uses):
             return NestedPlan.run(self, txn, values)  # It reports that DDL has changed the variables.
-        return self._at_start.run(txn, tuple([given[variable] for variable in self._at_start.uses]))
+        return self._at_start.run(txn, tuple([given[variable] for variable in self._at_start.uses]), spools)
