@@ -29,6 +29,8 @@ def search(
 
     The result is `Matches` only if the transaction sees the committed entries.
     """
+    if overlay is not None and overlay.is_spilled:
+        return None
     found: list[Key] = []
     for index, conditions in branches:
         if isinstance(index, ExclusionIndex):

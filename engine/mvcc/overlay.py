@@ -6,7 +6,7 @@ private index over a larger one. From then on, writes only log their keys, and t
 A buffer that is too large for memory *spills*: `writes` becomes a `SpilledWrites`, which has its own B-tree entries.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from itertools import filterfalse, islice
 from typing import TYPE_CHECKING, Any, Final
 
@@ -150,8 +150,10 @@ class Overlay:
         bucket = self._entries(index, False).buckets.get(value)
         return list(islice(bucket, limit)) if type(bucket) is dict else keys_of_bucket(bucket)
 
-    def own_conflicts(self, index: ExclusionIndex, value: Any) -> list[tuple[Any, Key]]:
+    def own_conflicts(self, index: ExclusionIndex, value: Any) -> Iterable[tuple[Any, Key]]:
         """Return the (value, key) pairs of own rows that conflict with a value."""
+        if not isinstance(self.writes, dict):
+            return self.writes.conflicting(index, value)
         if len(self.writes) > _SMALL:
             return [] if value is OUTSIDE else list(self._entries(index, False).conflicting(value))
         own = ((index.value_of(row), key) for key, row in self.writes.items() if row is not None)

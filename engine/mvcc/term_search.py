@@ -6,7 +6,7 @@ The result may have more rows than the search, unless it is a `Matches`. The lis
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from itertools import repeat
+from itertools import chain, repeat
 from operator import itemgetter, sub
 from sys import maxsize
 from typing import Any, Final, TypeAlias
@@ -36,6 +36,12 @@ _STEPS_PER_ROW: Final = 100
 
 class Matches(list[Any]):
     """Keys or rows that all satisfy the predicates of their search."""
+
+    __slots__ = ()
+
+
+class StreamedMatches(chain[Any]):
+    """Like `Matches`, for rows that are read on demand."""
 
     __slots__ = ()
 

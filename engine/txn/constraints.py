@@ -264,8 +264,10 @@ def index_violation(
 ) -> IntegrityError | None:
     """Like `newest_violation` for one index, but the error of an expression is raised."""
     if isinstance(index, ExclusionIndex):
-        is_done = part is not None and next(iter(writes)) not in part  # The first batch stands for all.
-        clash = None if is_done else exclusions.newest_clash(index, writes)
+        if type(writes) is SpilledWrites:
+            clash = exclusions.spilled_clash(index, writes, writes if part is None else part)
+        else:
+            clash = exclusions.newest_clash(index, writes)
         return None if clash is None else exclusion_violation(index, *clash)
     if type(writes) is SpilledWrites:
         return _spilled_violation(store, index, writes, part)
@@ -328,7 +330,7 @@ def may_collide(overlay: Overlay, snapshot: int) -> bool:
     return (
         not overlay.writes.keys().isdisjoint(changed)
         or any(not index.is_null(value) and overlay.own_keys(index, value, 1) for index, value in values)
-        or any(overlay.own_conflicts(index, index.value_of(row)) for index in store.exclusions for row in rows)
+        or any(any(overlay.own_conflicts(index, index.value_of(row))) for index in store.exclusions for row in rows)
     )
 
 

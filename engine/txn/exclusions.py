@@ -5,12 +5,15 @@ since been deleted or moved. That is harmless, because the commit is checked aga
 """
 
 from collections.abc import Iterable, Mapping
+from itertools import chain
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.values.spans import ConflictSet
 
 Clash = tuple[Any, Any]
@@ -93,6 +96,22 @@ def newest_clash(index: ExclusionIndex, writes: Mapping[Key, Row | None]) -> Cla
             if other not in writes or other in kept:
                 return value, other_value
     return mutual_clash(index, values) if len(values) > 1 else None
+
+
+def spilled_clash(index: ExclusionIndex, writes: SpilledWrites, part: Mapping[Key, Row | None]) -> Clash | None:
+    """Like `newest_clash` for some or all of the writes, without memory for each row."""
+    for key, row in part.items():
+        give_way()
+        if row is None:
+            continue
+        value = index.verify(row)
+        committed = (other_value for other_value, other in index.conflicting(value) if other not in writes)
+        own = (other_value for other_value, other in writes.conflicting(index, value) if other != key)
+        if (found := next(chain(committed, own), OUTSIDE)) is not OUTSIDE:
+            old = index.store.newest(key)
+            if old is None or index.value_of(old) != value:
+                return value, found
+    return None
 
 
 def mutual_clash(index: ExclusionIndex, values: Iterable[Any]) -> Clash | None:

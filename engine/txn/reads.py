@@ -16,6 +16,7 @@ from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.storage import NEWEST, View
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.term_search import Matches, StreamedMatches
 from exdbsql.engine.mvcc.versions import ROWS, Key, Row
 from exdbsql.engine.txn.index_scan import (
     by_keys,
@@ -196,7 +197,8 @@ class Reads(View):
         if keys is None:
             return None
         if store.is_on_disk and len(keys) > store.batch_rows():
-            return by_keys(self.get_many_items if with_keys else self.get_many, store, keys)
+            found = by_keys(self.get_many_items if with_keys else self.get_many, store, keys)
+            return StreamedMatches(found) if type(keys) is Matches and not with_keys else found
         rows = Reads.get_each(self, store, keys)
         if with_keys:
             return [item for item in zip(keys, rows, strict=True) if item[1]]

@@ -1,16 +1,18 @@
 """Searches the newest entries of an EXCLUDE constraint on disk (:mod:`.search_keys`)."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Any, Final
 
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.entry_keys import END
+from exdbsql.engine.mvcc.disk.layouts import Item
 from exdbsql.engine.mvcc.disk.search_keys import CONFLICTS, GROUP_BYTES, group_prefix
 from exdbsql.engine.mvcc.disk.span_keys import longer_prefixes, overlapping, read_range
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.engine.mvcc.storage import NEWEST
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.types.key_encoding import encode_key
@@ -24,9 +26,16 @@ def conflicting(contents: Contents, index: ExclusionIndex, value: Any) -> Iterat
     """Yield the (value, key) pairs of the newest rows that conflict with a value."""
     rest = candidates(contents.space_of(index), index, value)
     while stored_keys := list(islice(rest, contents.batch_rows)):
-        pairs = [(index.value_of(row), key) for key, row in filter(None, contents.items(stored_keys))]
-        # As in memory, an error names the lowest value.
-        yield from sorted((pair for pair in pairs if index.conflict(value, pair[0])), key=encode_key)
+        stored = filter(None, contents.items(stored_keys))
+        yield from among((one for one in stored if not contents.versions.has_changed(one[0], NEWEST)), index, value)
+    yield from among(contents.unindexed_rows(), index, value)
+
+
+def among(items: Iterable[Item], index: ExclusionIndex, value: Any) -> list[tuple[Any, Key]]:
+    """Return the (value, key) pairs of those rows that conflict with a value. As in memory, the lowest is first."""
+    pairs = [(index.value_of(row), key) for key, row in items]
+    found = [pair for pair in pairs if index.conflict(value, pair[0])]
+    return sorted(found, key=encode_key) if len(found) > 1 else found
 
 
 def candidates(space: KeySpace, index: ExclusionIndex, value: Any) -> Iterator[bytes]:

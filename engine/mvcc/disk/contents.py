@@ -7,7 +7,7 @@ A bulk change keeps no row versions. It ends a *generation*: `fork` freezes the 
 returns a successor that takes the change.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from itertools import compress
 from operator import is_not
@@ -17,11 +17,13 @@ from weakref import WeakKeyDictionary
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.rocks import BATCH_BYTES
+from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.disk.entry_keys import encode_parts, entry_keys
 from exdbsql.engine.mvcc.disk.key_sample import KeySample
 from exdbsql.engine.mvcc.disk.layouts import Item, Layouts
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
 from exdbsql.engine.mvcc.disk.row_cache import CachedRows
+from exdbsql.engine.mvcc.disk.stale_keys import case_rules, is_current, is_worth_saving, stamp_of
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.memory import row_size_function
 from exdbsql.engine.mvcc.projection import Projection
@@ -98,6 +100,10 @@ class Contents:
         """Return the newest row of a key, or None."""
         item = self.item(self.encode(key))
         return item and item[1]
+
+    def unindexed_rows(self) -> Collection[Item]:
+        """Return the newest rows that the key spaces lack (:mod:`.successors`)."""
+        return ()
 
     def item(self, stored_key: bytes) -> Item | None:
         """Return the key and the newest row of a stored key, or None."""
@@ -201,21 +207,38 @@ class Contents:
 
     # Checkpoints
 
-    def to_wire(self, indexes: Mapping[str, Index]) -> list[Any]:
+    def to_wire(self, store: TableStore) -> list[Any]:
         """Describe the newest state, for a copy of the disk that is saved before the next commit."""
-        spaces = [[name, self.space_of(index).number] for name, index in indexes.items() if index.is_usable]
+        spaces = [
+            [name, self.space_of(index).number, stamp_of(index)]
+            for name, index in store.indexes.items()
+            if is_worth_saving(index)
+        ]
+        rules = case_rules(store.definition)
         sample = [self.sample.threshold, list(self.sample.keys)]
-        return [self.rows.number, spaces, self.layouts.to_wire(), self.versions.count, self.row_bytes, sample]
+        return [self.rows.number, spaces, self.layouts.to_wire(), self.versions.count, self.row_bytes, sample, rules]
 
     @staticmethod
     def from_wire(store: TableStore, disk: Disk, wire: Sequence[Any]) -> "Contents":
         """The inverse of `to_wire`, on a restored disk."""
-        rows, spaces, layouts, count, row_bytes, sample = wire
+        rows, spaces, layouts, count, row_bytes, sample, rules = wire
         contents = Contents(store, disk, disk.space(rows))
-        contents.spaces.update({store.indexes[name]: disk.space(one) for name, one in spaces if name in store.indexes})
         contents.layouts, contents.sample = Layouts.from_wire(store, layouts), KeySample(*sample)
         contents.versions.count, contents.row_bytes = count, row_bytes
+        if rules != case_rules(store.definition):
+            return contents._with_new_keys(store)
+        for name, number, stamp in spaces:
+            if (index := store.indexes.get(name)) is not None and is_current(stamp):
+                contents.spaces[index] = disk.space(number)
+                if isinstance(index, ComputedIndex):
+                    index.is_reviewed = True
         return contents
+
+    def _with_new_keys(self, store: TableStore) -> "Contents":
+        other = Contents(store, self.disk)
+        for _, datas in self.rows.batches():
+            other.fill(dict(map(self.layouts.decode, datas)), ())
+        return other
 
 
 def _growth(changes: list[_Change]) -> int:

@@ -3,15 +3,17 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.disk.conflicts import find_overlapping
 from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disk.term_search import find
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.inverted_scan import Branch, overlap_probe, own_candidates
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.term_search import Matches
 from exdbsql.engine.mvcc.versions import Key
-from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.base.preemption import give_way, yielding
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.disk.store import DiskStore
@@ -24,29 +26,32 @@ def search(
     store: "DiskStore", branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int
 ) -> list[Key] | None:
     """See `Storage.search`."""
-    if overlay is not None and not isinstance(overlay.writes, dict):  # Spilled writes have no postings.
-        return None
     contents = store._contents.at(snapshot)
     keys: dict[Key, object] = {}
     is_exact = len(branches) == 1 and overlay is None
     for branch in branches:
-        if (found := _newest(contents, branch, max(0, min(most, MOST_KEYS - len(keys))))) is None:
+        index, room = branch[0], max(0, min(most, MOST_KEYS - len(keys)))
+        if (found := _find(contents.space_of(index), branch, room)) is None:
             return None
         is_exact = is_exact and type(found) is Matches
         keys.update(dict.fromkeys(_keys_of(contents, found)))
-        if overlay is not None:
+        if overlay is not None and type(writes := overlay.writes) is SpilledWrites:
+            if (own := _find(writes.entries(index).space, branch, room)) is None:
+                return None
+            keys.update(dict.fromkeys(writes.item(stored_key)[0] for stored_key in yielding(own)))
+        elif overlay is not None:
             keys.update(dict.fromkeys(own_candidates(overlay, *branch)))
     if contents.versions.latest > snapshot:
         return list(keys | contents.versions.former_rows(snapshot))
     return Matches(keys) if is_exact else list(keys)
 
 
-def _newest(contents: Contents, branch: Branch, most: int) -> list[bytes] | None:
+def _find(space: KeySpace, branch: Branch, most: int) -> list[bytes] | None:
     index, conditions = branch
     if not isinstance(index, ExclusionIndex):
-        return find(contents.space_of(index), conditions, most)
+        return find(space, conditions, most)
     probe = overlap_probe(index, conditions)
-    return probe and find_overlapping(contents.space_of(index), *probe, most)
+    return probe and find_overlapping(space, *probe, most)
 
 
 def _keys_of(contents: Contents, stored_keys: list[bytes]) -> list[Key]:

@@ -24,10 +24,12 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
+from exdbsql.engine.mvcc.disk import conflicts
 from exdbsql.engine.mvcc.disk.entry_keys import END, encode_bounds, encode_parts, encode_value
 from exdbsql.engine.mvcc.disk.key_sample import KeySample
 from exdbsql.engine.mvcc.disk.layouts import FIRST_TAG, Item, codec_of
 from exdbsql.engine.mvcc.disk.spilled_entries import SpilledEntries, identity_of
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.keys import value_reader
 from exdbsql.engine.mvcc.sorted_set import Bound
@@ -190,6 +192,15 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
             yield from self._decoded(values if index.is_primary else self.rows.get_many(values)).items()
             start, stop = (start, positions[-1]) if reverse else (positions[-1] + b"\0", stop)
             count *= 2
+
+    def conflicting(self, index: ExclusionIndex, value: Any) -> Iterator[tuple[Any, Key]]:
+        """Yield the (value, key) pairs of the rows that conflict with a value."""
+        for stored_key in conflicts.candidates(self.entries(index).space, index, value):
+            yield from conflicts.among([self.item(stored_key)], index, value)
+
+    def item(self, stored_key: bytes) -> Item:
+        """Return the key and the row that an index entry refers to."""
+        return self._decoded(self.rows.get_many([stored_key])).popitem()
 
     def estimate(self, index: Index, start: Bound, stop: Bound) -> int:
         """Count the rows of a short range. A long one is taken for a tenth of all."""

@@ -286,7 +286,7 @@ class DiskStore(TableStore):
 
     def saved_state(self) -> list[Any]:
         """Return what a checkpoint records in place of the rows. The caller holds the commit lock."""
-        return self._contents.to_wire(self.indexes)
+        return self._contents.to_wire(self)
 
     def check(self) -> None:
         rows = self.rows_at()

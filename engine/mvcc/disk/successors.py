@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
 from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.layouts import Item
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.projection import Projection
@@ -32,8 +33,12 @@ class _Patched(Contents):
     def __init__(self, stored: Contents, patches: Writes, count: int) -> None:
         vars(self).update(vars(stored))
         self._patches, self.versions = patches, OldVersions(count)
+        self._unindexed = [(key, row) for key, row in patches.items() if row is not None]
         if patches:
             self.versions.record(AFTER_ALL, patches, count)
+
+    def unindexed_rows(self) -> Collection[Item]:
+        return self._unindexed
 
     def get(self, key: Key) -> Row | None:
         return self._patches[key] if key in self._patches else super().get(key)

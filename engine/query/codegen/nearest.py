@@ -11,7 +11,7 @@ from exdbsql.engine.query.codegen.scans import ScanCompiler
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr
 from exdbsql.engine.query.ir.plan import Plan, Project, Scan, Sort, provided_rels, used_rels, walk
 from exdbsql.engine.query.rules.access.nearest import BatchUse, nearest_of, threshold_of
-from exdbsql.engine.query.runtime.batch_forms import BatchSearch
+from exdbsql.engine.query.runtime.batch_forms import BatchSearch, StreamedSearch
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
@@ -20,30 +20,35 @@ if TYPE_CHECKING:
 def nearest_clauses(streams: StreamCompiler, sort: Sort, count: str, frame: Frame) -> list[str]:
     """The loop over input rows of a sort that include the first `count`. Empty if no batch form serves the sort."""
     found = nearest_of(sort)
-    if found is None or _lacks_lists(streams):
+    if found is None or _is_short(streams):
         return []
     assert isinstance(sort.child, Project)
     source = sort.child.child
     streams.scans.ignore_order(source)
     search = _search(streams, source, found, frame)
     candidates = frame.assign("candidates", f"{search}.nearest({count}, {sort.keys[0].descending})")
+    if streams.module.reads_disk:
+        candidates = f"iter({candidates})"
     return [f"for {streams.pattern(source, frame)} in {candidates}"]
 
 
 def threshold_clauses(streams: StreamCompiler, scan: Scan, frame: Frame) -> list[str]:
     """The clauses of a scan. Empty if no batch form serves one of its filters."""
     found = threshold_of(scan)
-    if found is None or _lacks_lists(streams):
+    if found is None or _is_short(streams):
         return []
     others = replace(scan, filters=tuple(one for one in scan.filters if one is not found.criterion))
     search, row = _search(streams, others, found, frame), frame.env[scan.rel]
     test = f"lambda {row}: ({streams.expressions(frame).true(found.criterion)})"
-    return [f"for {row} in {frame.assign('passing', f'{search}.passing({test})')}"]
+    rows = f"{search}.passing({test})"
+    if streams.module.reads_disk:  # A join may loop over the rows repeatedly.
+        rows = streams.stored(scan, f"{row} for {row} in iter({frame.assign('passed', rows)})")
+    return [f"for {row} in {streams.unlisted(frame.assign('passing', rows))}"]
 
 
-def _lacks_lists(streams: StreamCompiler) -> bool:
-    """A short form has no transaction, and reads few rows. A table on disk has no list of its rows."""
-    return type(streams.scans) is not ScanCompiler or streams.module.reads_disk
+def _is_short(streams: StreamCompiler) -> bool:
+    """A short form has no transaction, and reads few rows."""
+    return type(streams.scans) is not ScanCompiler
 
 
 def _search(streams: StreamCompiler, source: Plan, found: BatchUse, frame: Frame) -> str:
@@ -51,7 +56,10 @@ def _search(streams: StreamCompiler, source: Plan, found: BatchUse, frame: Frame
     module = streams.module
     clauses, pattern = streams.stream(source, frame, once=True), streams.pattern(source, frame)
     members = clauses[0].removeprefix(f"for {pattern} in ")
-    if not (len(clauses) == 1 and members in module.hoisted.values()):
+    stream = ""
+    if module.reads_disk:
+        stream, members = frame.assign("members", f"(({pattern}) {streams.joined(clauses)})"), "()"
+    elif not (len(clauses) == 1 and members in module.hoisted.values()):
         members = frame.assign("members", f"[({pattern}) {streams.joined(clauses)}]")
     rels, rel, value = sorted(provided_rels(source)), found.scan.rel, streams.expressions(frame).value
     numbers: list[Expr] = []
@@ -63,7 +71,8 @@ def _search(streams: StreamCompiler, source: Plan, found: BatchUse, frame: Frame
         f"lambda: ({', '.join(map(value, (found.operand, *numbers)))},)",
         f"lambda d{''.join(f', c{at}' for at in range(len(numbers)))}: {criterion}",
     )
-    return f"{module.bind('BatchSearch', BatchSearch)}({', '.join(arguments)})"
+    search = f"{module.bind('BatchSearch', BatchSearch)}({', '.join(arguments)})"
+    return f"{module.bind('StreamedSearch', StreamedSearch)}({search}, {stream})" if stream else search
 
 
 def _criterion(expr: Expr, found: BatchUse, numbers: list[Expr]) -> str:

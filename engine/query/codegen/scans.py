@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.mvcc.term_search import Matches
+from exdbsql.engine.mvcc.term_search import Matches, StreamedMatches
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.index_reads import Demand, IndexReads, key_of
 from exdbsql.engine.query.codegen.module import Frame, Module
@@ -32,6 +32,8 @@ from exdbsql.engine.txn.table_scan import is_large
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
+
+_EXACT_RESULTS = (Matches, StreamedMatches)
 
 
 class ScanCompiler:
@@ -200,7 +202,7 @@ class ScanCompiler:
         found, is_exact = self.module.name("found"), self.module.name("is_exact")
         loops = [
             f"for {found} in ({rows},)",
-            f"for {is_exact} in (type({found}) is {self.module.bind('Matches', Matches)},)",
+            f"for {is_exact} in (type({found}) in {self.module.bind('exact', _EXACT_RESULTS)},)",
             f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {found}",
         ]
         true = self.streams.expressions(frame).true

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.codegen.iterators import united
 from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.nearest import nearest_clauses
 from exdbsql.engine.query.codegen.top_rows import discarding
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.volatility import has_effects
@@ -100,7 +101,9 @@ class SpillingCompiler:
     def _top_rows(self, plan: p.Sort, count: str, frame: Frame) -> str:
         compiler, bind, child = self.rows, self.module.bind, plan.child
         top = frame.assign("top", f"{bind('SpillingTopRows', SpillingTopRows)}()")
-        if plan.presorted and isinstance(child, p.Project):
+        if isinstance(child, p.Project) and (clauses := nearest_clauses(compiler.streams, plan, count, frame)):
+            rows = f"({compiler.element(child, frame)} {compiler.streams.joined(clauses)})"
+        elif plan.presorted and isinstance(child, p.Project):
             compiler.streams.scans.expect_first(child.child, count)
             rows = compiler.generator(child, frame)
         else:

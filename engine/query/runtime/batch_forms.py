@@ -4,7 +4,8 @@ A symmetric function of two arguments that returns double precision offers one i
 estimates the results. The statement calls the function for each row whose fate the estimate leaves open.
 """
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from itertools import islice
 from math import isfinite
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
@@ -63,6 +64,7 @@ class BatchSearch(NamedTuple):
         members: rows of the table, or joined rows that have them at `position`.
         expression: identifies `value_of` across statements.
         arguments: gives the operand, and the numbers that `criterion` takes after the results.
+        is_cached: whether the table keeps what the form derives from the rows.
     """
 
     txn: Reads
@@ -74,6 +76,7 @@ class BatchSearch(NamedTuple):
     value_of: Callable[[Row], Any]
     arguments: Callable[[], tuple[Any, ...]]
     criterion: Callable[..., Any]
+    is_cached: bool = True
 
     def nearest(self, count: int | None, descending: bool) -> Sequence[Any]:
         """Members that include the first `count`."""
@@ -105,6 +108,30 @@ class BatchSearch(NamedTuple):
             operand,
             lambda results: self.criterion(results, *numbers),
             store.count(),
-            lambda key, make: store.cached((self.expression, key), make),
+            lambda key, make: store.cached((self.expression, key), make) if self.is_cached else make(),
             None if database.memory_limit is None else database.room_for_scans(),
         )
+
+
+class StreamedSearch:
+    """A `BatchSearch` over members that come from disk. It holds a few batches of them, and keeps no cache."""
+
+    def __init__(self, search: BatchSearch, members: Iterator[Any]) -> None:
+        self._search = search._replace(is_cached=False)
+        self._size = size = max(search.store.batch_rows(), _LEAST_ROWS)
+        self._batches = iter(lambda: list(islice(members, size)), [])
+
+    def nearest(self, count: int | None, descending: bool) -> Iterator[Any]:
+        """Like `BatchSearch.nearest`. The candidates so far compete with the next batch."""
+        kept: Sequence[Any] = ()
+        for batch in self._batches:
+            kept = self._search._replace(members=[*kept, *batch]).nearest(count, descending)
+            if len(kept) > self._size:
+                yield from kept
+                kept = ()
+        yield from kept
+
+    def passing(self, test: Callable[[Any], bool]) -> Iterator[Any]:
+        """Like `BatchSearch.passing`."""
+        for batch in self._batches:
+            yield from self._search._replace(members=batch).passing(test)
