@@ -41,6 +41,10 @@ class LoggedParts:
         self._disk = disk
         self._files: dict[int, RecordFile] = {}
 
+    def clear(self) -> None:
+        """Drop the parts of the commits that never happened."""
+        self._files.clear()
+
     def join(self, record: Sequence[Any]) -> Sequence[Any] | None:
         """Keep a part and return None, or return the record with `Parts` in each spilled change."""
         if record[0] == "spill":

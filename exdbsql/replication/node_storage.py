@@ -30,7 +30,7 @@ In three cases the replicated log does not describe the engine's contents:
 
 import logging
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
 from itertools import chain, islice, takewhile
 from pathlib import Path
@@ -47,12 +47,13 @@ from exdbsql.cluster.threads.fibers import offload
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import ALL, OWN, load
+from exdbsql.engine.durability.logged_parts import LoggedParts, Parts
 from exdbsql.engine.durability.progress import CHECKING, LOADING, READING, REPLAYING, RecoveryProgress
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.durability.schema_check import schema_mismatch
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
-from exdbsql.engine.log.redo import Redo, changes_to_wire, read
+from exdbsql.engine.log.redo import Redo, changes_to_wire, part_records, read, spilled_of
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog, is_left
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.placement.settings import StorageSettings
@@ -155,6 +156,7 @@ class NodeStorage:
         self._hard = (0, -1, 0)
         self._next_index = 1
         self._image: Iterator[bytes] | None = None
+        self._parts = LoggedParts(self.engine.disk)
         self._own = RecordQueue(self._temporary_folder)
         self._former_changes: dict[tuple[int, Key], Row | None] = {}
         self._keeps_log = self._is_over = False
@@ -247,7 +249,7 @@ class NodeStorage:
                 index, term, configuration = parts[0], parts[1], configuration_from_wire(parts[2])
             elif kind == "save":
                 save.append(_read_save(read(packed)))
-            elif kind in ("prepared", "shipped"):
+            elif kind in ("prepared", "shipped", "spill"):
                 self._own.append(parts[0], packed)
             elif kind != "piece":
                 self._image = chain([packed], records)
@@ -297,7 +299,10 @@ class NodeStorage:
             self._progress.note(REPLAYING, entries_done + own.taken, total)
             if (record := own.take_before(index)) is None:
                 return
-            self._play(record)
+            if (joined := self._parts.join(record)) is not None:
+                self._play(joined)
+            if own.taken == own.total:
+                self._parts.clear()
 
     def _play(self, record: Sequence[Any]) -> None:
         kind, _, *parts = record
@@ -328,7 +333,7 @@ class NodeStorage:
         own = []
         for table_id, keys, rows in changes:
             if self.engine.tables_by_id[table_id].kind is TableKind.REPLICATED:
-                for key, row in zip(keys, rows, strict=True):
+                for key, row in rows.writes(None).items() if isinstance(rows, Parts) else zip(keys, rows, strict=True):
                     self._former_changes[table_id, key] = row
             else:
                 own.append((table_id, keys, rows))
@@ -497,9 +502,11 @@ class NodeStorage:
         while not is_written:
             if self._is_replaced and engine.redo is None:
                 self._wait_whole()  # else the next incarnation would begin with what was before, and know nothing of this
-            with engine.commit_lock:
+            redo, lock = engine.redo, engine.commit_lock
+            with nullcontext() if redo is None else redo.parts_ahead(prepared.kept_changes, lock), lock:
                 if engine.redo is not None:
-                    self._log.append(_prepared_record(engine.head[1], token, prepared))
+                    changes = engine.redo.with_parts(prepared.kept_changes)
+                    self._log.append(_prepared_record(engine.head[1], token, prepared, changes))
                 is_written = engine.redo is not None or not self._is_replaced  # another state may have come meanwhile
         self._log.sync()
 
@@ -657,8 +664,13 @@ class NodeStorage:
     def _prepared(self) -> Iterable[bytes]:
         """Commits whose other part is on its way through the log, or was when this node left its cluster; and exchanges whose outcome is."""
         position = self.engine.head[1]
-        commits = [_prepared_record(position, token, prepared) for token, prepared in self._under_way()]
-        return chain(commits, self.engine.exchange.kept_records())
+        commits: list[Iterable[bytes]] = []
+        for token, prepared in self._under_way():
+            spilled = spilled_of(self.engine, prepared.kept_changes)
+            commits += [part_records(position, number, writes) for number, writes in spilled.items()]
+            changes = changes_to_wire(prepared.kept_changes, in_parts=bool(spilled))
+            commits.append([_prepared_record(position, token, prepared, changes)])
+        return chain(*commits, self.engine.exchange.kept_records())
 
     def _head(self, *, is_alone: bool = False) -> bytes:
         is_alone = is_alone or self.is_alone
@@ -704,10 +716,10 @@ def _read_save(record: Sequence[Any]) -> Save:
     return Save(term, voted_for, voted_incarnation, first, kept, None, committed, cluster, tuple(outcomes) or None)
 
 
-def _prepared_record(position: int, token: bytes, prepared: PreparedCommit) -> bytes:
+def _prepared_record(position: int, token: bytes, prepared: PreparedCommit, changes: list[Any]) -> bytes:
     definitions = prepared.definitions
     ddl = () if definitions is None else definitions.resolved.to_bytes() if definitions.resolved else definitions.texts
-    return pack(["prepared", position, token, changes_to_wire(prepared.kept_changes), ddl])
+    return pack(["prepared", position, token, changes, ddl])
 
 
 def _alone(prepared: Iterable[bytes], rows: Generator[bytes, None, None]) -> Generator[bytes, None, None]:

@@ -17,6 +17,7 @@ from exdbsql.engine.mvcc.memory import rows_size_function
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.query.functions.conversions import unpadded_rows
+from exdbsql.engine.query.functions.reals import holds_reals
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.large.pending_rows import PendingRows, sized_batches
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -98,9 +99,10 @@ def collect_rows(
 ) -> None:
     """Add the result of a query to the pending rows of a table. The query streams if they may spill."""
     may_stream = transaction._database.placement.allows_disk(table) and not query.writes
-    run = query.statement.stream.get() if may_stream else None
+    rounds = any(holds_reals(column.type) for column in query.statement.columns or ())  # A stream prints them.
+    run = (query.statement.spooling if rounds else query.statement.stream).get() if may_stream else None
     rows = None if run is None else run(transaction, values)
-    rows = query.statement.call(transaction, values) if rows is None else rows
+    rows = query.statement.spool(transaction, values) if rows is None else rows
     in_numeric_context(_add_rows, pending, table, rows if convert is None else map(convert, rows))
 
 
