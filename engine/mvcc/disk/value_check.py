@@ -1,13 +1,19 @@
 """Checks a stream of rows against the constraint of a new index."""
 
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Iterable
+from typing import Any, Final
 
 from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.mvcc.disk.conflicts import candidates
 from exdbsql.engine.mvcc.disk.entry_keys import encode_value
+from exdbsql.engine.mvcc.disk.search_keys import conflict_entries
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.versions import Key
+from exdbsql.schema.types.key_encoding import encode_key
+from exdbsql.schema.types.row_encoding import RowCodec
+
+_ANY_VALUE: Final = RowCodec([None])
 
 
 class ValueCheck:
@@ -16,21 +22,23 @@ class ValueCheck:
     def __init__(self, index: Index, disk: Disk) -> None:
         self._index, self._taken = index, disk.new_space()
         self._highest = b""
-        self._searched: Any = index.new_entries(is_ordered=True)
 
     def add(self, keys: list[Key], values: list[Any], refuse: Callable[[Any], None]) -> None:
         """Take the values of new rows. `refuse` gets a duplicate value, or a pair of conflicting ones."""
         if isinstance(index := self._index, ExclusionIndex):
-            self._searched.add_many(pairs := [pair for pair in zip(values, keys, strict=True) if index.holds(pair[0])])
-            if clash := self._searched.first_clash(pairs):
-                refuse(clash)
+            for key, value in zip(keys, values, strict=True):
+                for (other,) in map(_ANY_VALUE.decode, candidates(self._taken, index, value)):
+                    if index.conflict(other, value):
+                        refuse((other, value))
+                self._taken.write((entry, _ANY_VALUE.encode((value,))) for entry in _search_entries(index, key, value))
         elif index.unique:
             self._take(self._encoded(values), refuse)
 
     def remove(self, keys: list[Key], values: list[Any]) -> None:
         """Release the values of rows that were added."""
         if isinstance(index := self._index, ExclusionIndex):
-            self._searched.remove_many([pair for pair in zip(values, keys, strict=True) if index.holds(pair[0])])
+            pairs = zip(keys, values, strict=True)
+            self._taken.write((entry, None) for pair in pairs for entry in _search_entries(index, *pair))
         elif index.unique:
             self._taken.write((data, None) for data, _ in self._encoded(values))
 
@@ -47,3 +55,7 @@ class ValueCheck:
     def _encoded(self, values: list[Any]) -> list[tuple[bytes, Any]]:
         index = self._index
         return [(encode_value(index, value), value) for value in values if not index.is_null(value)]
+
+
+def _search_entries(index: ExclusionIndex, key: Key, value: Any) -> Iterable[bytes]:
+    return conflict_entries(index, value, encode_key(key)) if index.holds(value) else ()

@@ -2,6 +2,7 @@
 
 The plans lie on a board that all nodes of a world read. A restarted node has lost its builds, and the plan of a dead
 origin stays without an entry. Besides the checks of `DefinitionMachine`, every index must agree with its rows.
+Some nodes move the table between memory and disk meanwhile.
 """
 
 from contextlib import suppress
@@ -12,6 +13,7 @@ from exdbsim.definition_machine import DefinitionMachine
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
 from exdbsql.engine.ddl.resolution import resolve
+from exdbsql.engine.mvcc.disk.moves import is_settled
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import early_data, rehearsals
@@ -124,9 +126,15 @@ class BuildMachine(DefinitionMachine):
         if command[:1] != b"T" and codec.unpack(command)[0] in (early_data.PART, early_data.DROP):
             self.effective -= 1  # these are no transactions
         result = super().apply(index, origin, command)
+        self._move(Random(-index * 8 - self.node_id))
         self.engine.tables["pliable"].check()
         self._rehearse(Random(index * 8 + self.node_id))
         return result
+
+    def _move(self, rng: Random) -> None:
+        store = self.engine.tables["pliable"]
+        if self.node_id % 2 and rng.random() < 0.05 and (not store.is_on_disk or is_settled(store)):
+            list(self.engine.placement.move_steps(store, not store.is_on_disk))
 
     def _rehearse(self, rng: Random) -> None:
         for key, plan in self._board.items():
