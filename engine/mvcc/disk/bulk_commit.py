@@ -11,6 +11,8 @@ Each step may be repeated, so a second call finishes an interrupted one.
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import islice
+from operator import countOf
 
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.layouts import FIRST_TAG
@@ -45,8 +47,9 @@ def apply_steps(store: TableStore, version: int, writes: SpilledWrites) -> Itera
         if not progress.has_begun:
             store.begin_bulk(version)
             progress.has_begun = True
-        yield from _copy(store, writes) if progress.copies_bytes else map(store.fill, writes.batches())
+        yield from _copy(store, writes) if progress.copies_bytes else _fill(store, writes)
         store._contents.versions.count = progress.count
+        store._journals.abandon()  # A build may have begun between two steps.
     progress.is_done, progress.replacement = True, None
     writes.drop_entries()
 
@@ -68,7 +71,7 @@ def _plan(store: DiskStore, writes: SpilledWrites) -> Iterator[None]:
         first, last = space.read(count=1)[0], space.read(reverse=True, count=1)[0]
         if first and target.read(first[0], last[0] + b"\0", count=1)[0]:
             for stored_keys, _ in space.batches():
-                replaced += len(stored_keys) - target.get_many(stored_keys).count(None)
+                replaced += len(stored_keys) - countOf(map(target.get, stored_keys), None)
                 yield
     fits = fits and store._contents.layouts.tag_of(writes.codec) is not None
     writes.progress = Progress(store.count() + writes.row_count - replaced, fits and not replaced)
@@ -80,6 +83,15 @@ def _hand_over(writes: SpilledWrites, staged: DiskStore) -> None:
     contents.spaces.update({index: writes.entries(index).space.fork() for index in staged.secondary_indexes()})
     contents.versions.count, contents.row_bytes, contents.sample = writes.row_count, writes.size, writes.sample
     staged._contents = contents
+
+
+def _fill(store: DiskStore, writes: SpilledWrites) -> Iterator[None]:
+    """A batch of deletions is small, but the rows that it replaces may be large."""
+    for batch in writes.batches():
+        rest = iter(batch.items())
+        while some := dict(islice(rest, store._contents.batch_rows)):
+            store.fill(some)
+            yield
 
 
 def _copy(store: DiskStore, writes: SpilledWrites) -> Iterator[None]:

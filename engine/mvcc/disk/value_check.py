@@ -17,30 +17,35 @@ _ANY_VALUE: Final = RowCodec([None])
 
 
 class ValueCheck:
-    """The values that rows have taken in a unique index or an EXCLUDE constraint, in a temporary key space."""
+    """The values that rows have taken in a unique index or an EXCLUDE constraint, in temporary key spaces."""
 
     def __init__(self, index: Index, disk: Disk) -> None:
-        self._index, self._taken = index, disk.new_space()
+        self._index, self._taken, self._values = index, disk.new_space(), disk.new_space()
         self._highest = b""
 
     def add(self, keys: list[Key], values: list[Any], refuse: Callable[[Any], None]) -> None:
         """Take the values of new rows. `refuse` gets a duplicate value, or a pair of conflicting ones."""
         if isinstance(index := self._index, ExclusionIndex):
             for key, value in zip(keys, values, strict=True):
-                for (other,) in map(_ANY_VALUE.decode, candidates(self._taken, index, value)):
-                    if index.conflict(other, value):
-                        refuse((other, value))
-                self._taken.write((entry, _ANY_VALUE.encode((value,))) for entry in _search_entries(index, key, value))
+                self._exclude(index, encode_key(key), value, refuse)
         elif index.unique:
             self._take(self._encoded(values), refuse)
 
     def remove(self, keys: list[Key], values: list[Any]) -> None:
         """Release the values of rows that were added."""
         if isinstance(index := self._index, ExclusionIndex):
-            pairs = zip(keys, values, strict=True)
+            pairs = zip(map(encode_key, keys), values, strict=True)
             self._taken.write((entry, None) for pair in pairs for entry in _search_entries(index, *pair))
         elif index.unique:
             self._taken.write((data, None) for data, _ in self._encoded(values))
+
+    def _exclude(self, index: ExclusionIndex, stored_key: bytes, value: Any, refuse: Callable[[Any], None]) -> None:
+        for data in filter(None, map(self._values.get, candidates(self._taken, index, value))):
+            if index.conflict(other := _ANY_VALUE.decode(data)[0], value):
+                refuse((other, value))
+        for entry in _search_entries(index, stored_key, value):
+            self._taken.write([(entry, stored_key)])
+            self._values.write([(stored_key, _ANY_VALUE.encode((value,)))])
 
     def _take(self, encoded: list[tuple[bytes, Any]], refuse: Callable[[Any], None]) -> None:
         doubtful = [data for data, _ in encoded if data <= self._highest]  # Ascending values need no read.
@@ -57,5 +62,5 @@ class ValueCheck:
         return [(encode_value(index, value), value) for value in values if not index.is_null(value)]
 
 
-def _search_entries(index: ExclusionIndex, key: Key, value: Any) -> Iterable[bytes]:
-    return conflict_entries(index, value, encode_key(key)) if index.holds(value) else ()
+def _search_entries(index: ExclusionIndex, stored_key: bytes, value: Any) -> Iterable[bytes]:
+    return conflict_entries(index, value, stored_key) if index.holds(value) else ()
