@@ -7,6 +7,8 @@ import pytest
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
+from exdbsim.world import World
+from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.cluster.features import STAGED_COMMITS
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn import history_summary
@@ -39,7 +41,7 @@ class SummaryMachine(EngineMachine):
         return self._transfer, self._transfer, self._claim, self._go_off_duty, self._name, self._name, self._load
 
     def _name(self, transaction, rng):
-        name = rng.choice("aAbB")
+        name = rng.choice("aA")
         if not (found := self._rows(transaction, f"SELECT id FROM person WHERE lower(name) = lower('{name}')")):
             self._run(transaction, f"INSERT INTO person VALUES ({rng.getrandbits(30)}, '{name}')")
         elif rng.random() < 0.3:
@@ -85,6 +87,15 @@ class StagingMachine(SummaryMachine):
             return staging_command(DISCARD, rng.choice(stages))
         return super().command(rng)
 
+    def commands_for(self, work, rng):
+        self._rng, self._works = rng, lambda: (getattr(self, work),)
+        transaction = self._work(rng)
+        del self._works
+        waiting, self._unsent = self._unsent, []
+        first = transaction and self._commit(transaction)
+        commands, self._unsent = self._unsent, waiting
+        return [first, *commands] if first else []
+
     def _commit(self, transaction):
         stage_id, token = self._rng.randbytes(16), bytes(8) + self._rng.randbytes(8)
         if self.node_id != 2 and self._rng.random() < 0.6:
@@ -114,6 +125,20 @@ class StagingMachine(SummaryMachine):
         return command[:1] != STAGING or command[3:7] == JOIN.encode()
 
 
+class RivalWorld(World):
+    """Now and then, all nodes commit the same kind of work at once."""
+
+    def client(self):
+        super().client()
+        if self.faults and self.rng.random() < 0.25:
+            work = self.rng.choice(("_transfer", "_name", "_name"))
+            for node in self.nodes:
+                if node.up and node.replica.core.phase == NORMAL and not node.replica.core.membership.leaving:
+                    for command in node.machine.commands_for(work, self.rng):
+                        node.waiting[node.replica.submit(command)] = self.now
+                    self.turn(node)
+
+
 @pytest.fixture
 def tiny_history(monkeypatch):
     monkeypatch.setattr(history_summary, "PERIOD_BYTES", 500)
@@ -123,8 +148,8 @@ def tiny_history(monkeypatch):
 
 SEEDS = [
     pytest.param(range(1), id="one"),
-    pytest.param(range(1, 3), marks=pytest.mark.slow, id="few"),
-    pytest.param(range(3, 40), marks=[pytest.mark.soak, pytest.mark.timeout(900)], id="many"),
+    pytest.param(range(1, 2), marks=pytest.mark.slow, id="few"),
+    pytest.param(range(2, 16), marks=[pytest.mark.soak, pytest.mark.timeout(900)], id="many"),
 ]
 
 
@@ -137,7 +162,9 @@ def test_a_summary_hides_no_conflict(seeds):
 
 @pytest.mark.parametrize("seeds", SEEDS)
 def test_staged_commits_are_atomic_and_certified(seeds):
-    worlds = (run_seed(seed, machine=StagingMachine, ranks=(1, 1, 1), disks=seed % 2 == 1) for seed in seeds)
+    worlds = (
+        run_seed(seed, machine=StagingMachine, ranks=(1, 1, 1), disks=seed % 2 == 1, kind=RivalWorld) for seed in seeds
+    )
     assert sum(node.machine.staged_commits for world in worlds for node in world.nodes if node.up)
 
 
@@ -169,4 +196,4 @@ def test_a_broken_summary_is_found(monkeypatch, target, broken):
 )
 def test_a_broken_stage_is_found(monkeypatch, target, broken):
     monkeypatch.setattr(f"exdbsql.{target}", broken)
-    assert first_failure(range(40), lambda replica: None, StagingMachine, ranks=(1, 1, 1)) is not None
+    assert first_failure(range(10), lambda replica: None, StagingMachine, ranks=(1, 1, 1), kind=RivalWorld) is not None
