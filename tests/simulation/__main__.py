@@ -32,7 +32,11 @@ SOAK_EVERY = 100
 
 def main(arguments: list[str]) -> int:
     """Exit code 1 when a seed fails."""
-    broken = arguments.pop() if arguments[-2:-1] in (["exchange"], ["durable"], ["staged"], ["staged-durable"]) else ""
+    broken = (
+        arguments.pop()
+        if arguments[-2:-1] in (["exchange"], ["durable"], ["staged"], ["staged-durable"], ["placed-durable"])
+        else ""
+    )
     if broken and broken not in BROKEN:
         print("rules of an exchange that can be broken:", *BROKEN, sep="\n")
         return 2

@@ -7,6 +7,7 @@ from contextlib import closing, suppress
 import pytest
 
 import exdbsql
+from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.base.shipment import Phase
 from exdbsql.schema.base.steps import run_steps
@@ -51,10 +52,13 @@ class Node:
         for store in self.engine.tables.values():
             store.check()
             assert not (store.reserved.keys or store.reserved.values or store.reserved.relied or store._chains)
+            assert not store.reserved.spilled
 
 
-@pytest.fixture
-def pair(monkeypatch):
+@pytest.fixture(params=["default", "spilled"])
+def pair(monkeypatch, request):
+    if request.param == "spilled":
+        monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", cache=1 << 22, spill=4000))
     monkeypatch.setattr(pieces, "PIECE_ROWS", 3)
     monkeypatch.setattr("exdbsql.engine.mvcc.index_reads._SORTED_AT_ONCE", 4)
     source, target = Node(1), Node(2)
@@ -99,9 +103,11 @@ def test_all_tables_change_in_one_step_while_others_commit(pair):
     change_much(source)
     after = list(map(source.rows, queries))
     seen, readers = [], []
+    target.con.execute("CREATE DISTRIBUTED TABLE other (id int)")
+    written = "other" if target.engine.tables["parent"].is_on_disk else "parent"  # a writer on disk would wait
     for number, _ in enumerate(target.pull(source), 1):
-        target.con.execute("INSERT INTO parent (id) VALUES (?)", [-number])
-        assert target.rows("SELECT count(*) FROM parent WHERE id < 0") == [(number,)]
+        target.con.execute(f"INSERT INTO {written} (id) VALUES (?)", [-number])
+        assert target.rows(f"SELECT count(*) FROM {written} WHERE id < 0") == [(number,)]
         seen.append([before, after].index(list(map(target.rows, queries))))
         if target.exchange.is_installing and number % 5 == 0:
             readers.append(target.connect())

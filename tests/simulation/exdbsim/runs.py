@@ -22,6 +22,7 @@ from exdbsim.lock_world import LockWorld
 from exdbsim.long_snapshots import Backlogged, Cramped, Paced
 from exdbsim.machine import Machine, Model
 from exdbsim.migration_machine import MigrationMachine
+from exdbsim.placed_exchanges import PlacedDurableExchanges, PlacedExchanges
 from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
 from exdbsim.sequence_world import SequenceWorld
@@ -60,6 +61,8 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "durable": lambda seed, trace: DurableExchanges(seed, trace=trace),
     "staged": lambda seed, trace: StagedExchanges(seed, trace=trace),
     "staged-durable": lambda seed, trace: StagedDurableExchanges(seed, trace=trace),
+    "placed": lambda seed, trace: PlacedExchanges(seed, trace=trace),
+    "placed-durable": lambda seed, trace: PlacedDurableExchanges(seed, trace=trace),
     "disks": lambda seed, trace: World(seed, trace=trace, disks=True),
     "engine-disks": lambda seed, trace: World(seed, trace=trace, machine=EngineMachine, disks=True),
     "reads": lambda seed, trace: Reads(seed, trace=trace),

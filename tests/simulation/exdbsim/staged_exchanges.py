@@ -139,9 +139,9 @@ class StagedExchanges(ExchangeWorld):
     def _busy(self, node):
         engine = node.machine.engine
         reserved = [
-            key
+            holder
             for name in TABLES
-            for key, holder in engine.tables[name].reserved.keys.items()
+            for holder in engine.tables[name].reserved.holders()
             if isinstance(holder, PreparedExchange)
         ]
         return [*super()._busy(node), *self.coordinators[node.id].tasks._tasks, *reserved]

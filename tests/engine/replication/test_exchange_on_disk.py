@@ -1,0 +1,253 @@
+"""DISTRIBUTED tables on disk: their dots, and exchanges that do not fit in memory."""
+
+import random
+import shutil
+import tracemalloc
+from contextlib import ExitStack, closing
+from itertools import chain, count
+
+import pytest
+
+import exdbsql
+from exdbsql.cluster.exchange import frames
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.mvcc import version_vectors
+from exdbsql.engine.mvcc.disk import dot_space
+from exdbsql.engine.mvcc.disk.dots import DotsMove, move_dots
+from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.version_vectors import Dots
+from exdbsql.engine.placement import settings
+from exdbsql.engine.replication import installation, pieces
+from exdbsql.engine.replication.key_ranges import KeyRanges
+from exdbsql.schema.base.shipment import Phase
+from exdbsql.schema.base.steps import BLOCKED, run_steps
+
+TABLE = "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, code int UNIQUE, up int REFERENCES t, body text)"
+
+
+class Node:
+    def __init__(self, folder, origin):
+        self.folder, self.con = folder, exdbsql.connect(str(folder))
+        self.con.autocommit = True
+        self.run, self.engine = self.con.execute, self.con.session.engine
+        self.engine.origin, self.exchange = origin, self.engine.exchange
+
+    @property
+    def store(self):
+        return self.engine.tables["t"]
+
+    def load(self, first, last, width=1):
+        self.run(f"INSERT INTO t SELECT g, g, g, repeat('x', {width}) FROM generate_series({first}, {last}) g")
+
+    def state(self):
+        dots = self.store.distributed
+        return dict(self.store.rows_at().items()), dict(dots.items()), dots.vector
+
+    def prepare(self, source, keep=None):
+        reader = frames.ShipmentReader(self.exchange.map_on_disk)
+        for piece in source.exchange.read_changes(self.exchange.vectors(["t"])):
+            reader.take(frames.shipment_frame("op", piece)[0][3:])
+        return self.exchange.prepare("op", [(0, reader.shipments())], keep)
+
+    def pull(self, source, keep=None):
+        yield from self.prepare(source, keep)
+        yield from self.exchange.finish("op", True)
+
+    def pull_partly(self, source):
+        steps = self.pull(source)
+        next(_ for _ in steps if self.exchange.progress("op")[:2] > (Phase.APPLYING, 0))
+        return steps
+
+
+@pytest.fixture
+def start(tmp_path, monkeypatch):
+    """Starts a new node, or a copy of one as a crash would leave it."""
+    monkeypatch.setattr(pieces, "PIECE_ROWS", 10)
+    origins = count(1)
+
+    def start_node(crashed=None, *, default="disk", spill=20_000, budget=None, table=TABLE):
+        monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(default, budget, 1 << 20, spill))
+        origin = next(origins)
+        if crashed:
+            working = crashed.engine.disk.folder.name
+            shutil.copytree(crashed.folder, tmp_path / str(origin), ignore=shutil.ignore_patterns(working))
+        node = Node(tmp_path / str(origin), origin)
+        nodes.callback(node.con.close)
+        if not crashed:
+            node.run(table)
+        return node
+
+    with ExitStack() as nodes:
+        yield start_node
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_dots_answer_alike_before_during_and_after_moves(seed, monkeypatch):
+    monkeypatch.setattr(version_vectors, "BLOCK_BITS", 2)
+    monkeypatch.setattr(dot_space, "SPAN_BITS", 3)
+    rng, model, dots = random.Random(seed), Dots(), Dots()
+    keys = [(number, "k") for number in range(40)]
+    with closing(Disk(memory_bytes=1 << 20)) as disk:
+        move = DotsMove(dots, disk)
+        events = {20: move.begin_pass, 25: move.begin_pass, 40: move.finish, 90: lambda: move_dots(dots, None)}
+        for turn in range(100):
+            events.get(turn, move.step)()
+            vector = {origin: rng.randint(0, last) for origin, last in model.vector.items()}
+            expected, captured = list(chain(*model.batches_unknown_to(vector))), dots.batches_unknown_to(vector)
+            assert dots.count_unknown_to(vector) == len(expected)
+            origin, gone = rng.choice((0, 1, 2**64 - 1)), rng.sample(keys, 2)
+            made = [(key, (origin, n)) for n, key in enumerate(rng.sample(keys, 4), model.vector.get(origin, 0) + 1)]
+            for one in (model, dots):
+                one.record(made)
+                one.forget(gone)
+            assert list(chain(*captured)) == expected
+            assert (dots.get_many(keys), len(dots.items())) == (model.get_many(keys), len(model.items()))
+            assert dots.is_on_disk is (40 <= turn < 90)
+
+
+def test_recovery_restores_saved_dots_and_those_of_spilled_commits(start):
+    node = start()
+    node.load(1, 300)
+    node.run("DELETE FROM t WHERE id < 9")
+    node.run("CHECKPOINT")
+    node.run("BEGIN")
+    node.load(301, 900, 100)
+    node.run("DELETE FROM t WHERE id % 100 = 0")
+    node.run("COMMIT")
+    assert node.exchange.tombstones("t") == 11
+    again = start(node)
+    assert again.store.distributed.is_on_disk and again.state() == node.state()
+
+
+def test_a_target_moves_to_disk_beside_commits(start):
+    source, target = start(), start(default="auto", budget=600_000)
+    source.load(1, 1000)
+    target.load(2001, 2400)
+    assert not target.store.is_on_disk
+    for step, _ in enumerate(target.prepare(source)):
+        if target.engine.placement.moves:
+            target.run("UPDATE t SET body = ? WHERE id = 2001", [str(step)])
+    assert target.store.is_on_disk and target.store.distributed.is_on_disk and target.store.newest(2001)[3] != "x"
+    run_steps(target.exchange.finish("op", True))
+    run_steps(source.pull(target))
+    assert source.state() == target.state()
+
+
+@pytest.mark.parametrize("spills", [(1 << 30, 5000), (5000, 1 << 30)])
+def test_recovery_numbers_conflicts_alike_whether_or_not_it_spills(start, spills):
+    source, target = start(spill=1 << 30), start(spill=spills[0])
+    source.run("INSERT INTO t (id) SELECT 61 - g FROM generate_series(1, 60) g")
+    target.load(1, 50)
+    run_steps(target.pull(source, "source"))
+    assert target.state()[0] == source.state()[0]
+    assert start(target, spill=spills[1]).state() == target.state()
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "INSERT INTO t (id) VALUES (99)",
+        "INSERT INTO t (id, code) VALUES (500, 99)",
+        "DELETE FROM t WHERE id = 0",
+        "CREATE TABLE other (id int); INSERT INTO t (id) VALUES (99)",
+    ],
+)
+def test_spilled_reservations_refuse_commits(start, sql):
+    source, target = start(), start()
+    source.load(0, 0)
+    run_steps(target.pull(source))
+    source.run("INSERT INTO t SELECT g, g, 0 FROM generate_series(1, 100) g")
+    run_steps(target.prepare(source))
+    assert 99 not in target.store.reserved.keys
+    for statement in ("BEGIN", *sql.split(";")):
+        target.run(statement)
+    with pytest.raises(exdbsql.ConflictError, match="outcome is not known"):
+        target.run("COMMIT")
+    run_steps(target.exchange.finish("op", False))
+    target.run(sql.split(";")[-1])
+
+
+def test_a_writer_waits_for_the_installation(start):
+    source, target = start(), start()
+    source.load(1, 100)
+    steps = target.pull_partly(source)
+    assert target.run("SELECT count(*) FROM t").fetchall() == [(0,)]
+    target.exchange.pause = steps.__next__
+    target.load(101, 101)
+    assert target.run("SELECT count(*) FROM t").fetchall() == [(101,)]
+    run_steps(steps)
+
+
+@pytest.mark.parametrize(("steps_before", "rows"), [(2, 1), (5, 101)])
+def test_a_prepared_commit_goes_first_or_completes_the_installation(start, monkeypatch, steps_before, rows):
+    monkeypatch.setattr(installation, "PREPARED_COMMIT_STEPS", 3)
+    source, target = start(), start()
+    source.load(1, 100)
+    transaction = target.engine.begin()
+    transaction.write(target.store, {0: (0, 0, None, "")})
+    prepared = target.engine.prepare_commit(transaction)
+    steps = target.pull(source)
+    next(cost for cost in steps if cost == BLOCKED)
+    for _ in range(steps_before):
+        next(steps)
+    target.engine.commit_prepared_locally(prepared)
+    assert target.run("SELECT count(*) FROM t").fetchall() == [(rows,)]
+    run_steps(steps)
+    assert target.store.count() == 101 and start(target).state() == target.state()
+
+
+def test_a_failed_installation_shows_no_row_until_recovery_completes_it(start, monkeypatch):
+    def fail(*_):
+        raise DiskError("the disk is full", sqlstate="53100")
+
+    source, target = start(), start()
+    source.load(1, 100)
+    steps = target.pull_partly(source)
+    with monkeypatch.context() as faults, pytest.raises(DiskError):
+        faults.setattr(DiskStore, "fill", fail)
+        run_steps(steps)
+    assert target.run("SELECT count(*) FROM t").fetchall() == [(0,)]
+    for sql in ("INSERT INTO t VALUES (0)", "CHECKPOINT"):
+        with pytest.raises(exdbsql.OperationalError, match="full"):
+            target.run(sql)
+    assert start(target).state() == source.state()
+
+
+def test_a_sweep_reads_only_the_dots_since_there_was_no_tombstone(start):
+    node = start()
+    node.load(1, 100)
+    assert node.exchange.tombstones("t") == 0
+    node.run("DELETE FROM t WHERE id <= 5")
+    assert sum(node.exchange.forget_tombstones("t", [{1: 103}])) == 3
+    assert sum(node.exchange.forget_tombstones("t", [])) == 2
+    assert node.exchange.tombstones("t") == 0
+
+
+def test_ranges_of_row_ids_cover_the_table(start):
+    node = start(table="CREATE DISTRIBUTED TABLE t (n int)")
+    node.run("INSERT INTO t SELECT generate_series(1, 25)")
+    ranges = KeyRanges(node.engine, node.exchange, node.store)
+    bounds = ranges.sample_keys(10)
+    found = list(map(ranges.read_range, [None, *bounds], [*bounds, None]))
+    assert [len(one.dots) for one in found] == [10, 10, 5]
+    assert [row for one in found for row in one.rows] == [(n,) for n in range(1, 26)]
+
+
+@pytest.mark.slow
+def test_the_memory_of_an_exchange_does_not_grow_with_its_rows(start, monkeypatch):
+    monkeypatch.setattr(pieces, "PIECE_ROWS", 200)
+
+    def peak(rows):
+        source, target = start(), start()
+        source.load(1, rows)
+        tracemalloc.start()
+        try:
+            run_steps(target.pull(source))
+            assert target.store.count() == rows
+            return tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    small = peak(3000)
+    assert peak(9000) < small + 6000 * 30
