@@ -317,8 +317,9 @@ def check_pending(pending: Iterable[ReadSet], own: Changed, reads: ReadSet | Non
             if key is not None:
                 raise constraints.pending_conflict(store, constraints.key_text(store, key))
     for store, read in (reads or {}).items():
-        reserved = store.reserved.keys
-        for key in reserved if read.whole or read.values or read.ranges else reserved.keys() & read.keys:
+        if not store.reserved:
+            continue
+        for key in store.reserved.keys_of_others(holder) if read.whole or read.values or read.ranges else read.keys:
             if store.reserved.key_taken(key, holder):
                 raise constraints.pending_conflict(store, constraints.key_text(store, key))
 
