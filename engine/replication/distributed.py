@@ -330,6 +330,8 @@ class Exchange:
                 if self._log_state(pending) != begun:
                     break
             else:
+                if any(one.store.is_on_disk for one in pending.live()):  # the installation must not fail
+                    self._database.disk.require_room(pending.cost * BYTES_PER_ROW)
                 redo.shipped(operation, pending.source, pending.to_wire(with_rows=not pending.is_large))
                 pending.is_kept = True
                 return True

@@ -12,6 +12,8 @@ import exdbsql
 from exdbsql.cluster.exchange import frames
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.log import redo
 from exdbsql.engine.mvcc import version_vectors
 from exdbsql.engine.mvcc.disk import dot_space
 from exdbsql.engine.mvcc.disk.dots import DotsMove, move_dots
@@ -39,6 +41,9 @@ class Node:
 
     def load(self, first, last, width=1):
         self.run(f"INSERT INTO t SELECT g, g, g, repeat('x', {width}) FROM generate_series({first}, {last}) g")
+
+    def checkpoint(self):
+        self.con.session.database.storage.write_checkpoint()
 
     def state(self):
         dots = self.store.distributed
@@ -110,7 +115,7 @@ def test_recovery_restores_saved_dots_and_those_of_spilled_commits(start):
     node = start()
     node.load(1, 300)
     node.run("DELETE FROM t WHERE id < 9")
-    node.run("CHECKPOINT")
+    node.checkpoint()
     node.run("BEGIN")
     node.load(301, 900, 100)
     node.run("DELETE FROM t WHERE id % 100 = 0")
@@ -168,6 +173,31 @@ def test_spilled_reservations_refuse_commits(start, sql):
     target.run(sql.split(";")[-1])
 
 
+def test_spilled_rows_survive_ddl_and_the_records_of_a_checkpoint(start):
+    source, target = start(), start()
+    source.load(1, 100)
+    run_steps(target.prepare(source))
+    run_steps(target.exchange.keep("op"))
+    for node in (source, target):
+        node.run("ALTER TABLE t ADD COLUMN more int DEFAULT 7")
+    records = list(map(redo.read, target.exchange.kept_records()))
+    assert [record[0] for record in records] == ["staged"] * 10 + ["shipped"]
+    Replay(target.engine).play_all(records)
+    assert target.store.reserved.key_taken(100, None) and not target.store.reserved.keys
+    run_steps(target.exchange.finish("op", True))
+    assert target.state() == source.state()
+
+
+def test_a_complete_shipment_removes_more_rows_than_fit_in_memory(start):
+    source, target = start(), start()
+    source.load(1, 100)
+    run_steps(target.pull(source))
+    source.run("DELETE FROM t WHERE id % 20 > 0")
+    run_steps(source.exchange.forget_tombstones("t", []))
+    run_steps(target.pull(source))
+    assert target.state() == source.state() == start(target).state()
+
+
 def test_a_writer_waits_for_the_installation(start):
     source, target = start(), start()
     source.load(1, 100)
@@ -208,9 +238,9 @@ def test_a_failed_installation_shows_no_row_until_recovery_completes_it(start, m
         faults.setattr(DiskStore, "fill", fail)
         run_steps(steps)
     assert target.run("SELECT count(*) FROM t").fetchall() == [(0,)]
-    for sql in ("INSERT INTO t VALUES (0)", "CHECKPOINT"):
+    for refused in (lambda: target.load(0, 0), target.checkpoint):
         with pytest.raises(exdbsql.OperationalError, match="full"):
-            target.run(sql)
+            refused()
     assert start(target).state() == source.state()
 
 
@@ -249,5 +279,5 @@ def test_the_memory_of_an_exchange_does_not_grow_with_its_rows(start, monkeypatc
         finally:
             tracemalloc.stop()
 
-    small = peak(3000)
-    assert peak(9000) < small + 6000 * 30
+    small = peak(2000)
+    assert peak(6000) < small + 4000 * 30

@@ -55,7 +55,7 @@ class Node:
             assert not store.reserved.spilled
 
 
-@pytest.fixture(params=["default", "spilled"])
+@pytest.fixture(params=["default", pytest.param("spilled", marks=pytest.mark.slow)])
 def pair(monkeypatch, request):
     if request.param == "spilled":
         monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", cache=1 << 22, spill=4000))

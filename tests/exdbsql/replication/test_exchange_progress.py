@@ -40,6 +40,7 @@ def paused(tmp_path, monkeypatch, method):
             resume.set()
 
 
+@pytest.mark.memory_store  # on disk, the writer of x waits
 @pytest.mark.parametrize(("origin", "sql"), [(0, "SCATTER x TO 1"), (1, "GATHER x FROM 0")])
 @pytest.mark.parametrize(("method", "phase"), [("prepare", "merging"), ("_install", "applying")])
 def test_others_commit_meanwhile_and_cancel_works_until_the_decision(tmp_path, monkeypatch, origin, sql, method, phase):
