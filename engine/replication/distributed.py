@@ -363,13 +363,16 @@ class Exchange:
         """Capture the logged exchanges for a checkpoint, under the commit lock. The records may be read later."""
         self._checkpoints += 1
         position = self._database.head[1]
+        allows_pieces = self._database.sends_keys or not self._database.in_cluster  # feature level 3
         records: list[Iterable[bytes]] = []
         for name, pending in self._pending.items():
             if pending.is_kept:
-                tables = pending.live()
-                staged = chain(*(replace(one).staged_pieces() for one in tables if one.spilled is not None))
+                is_staged = allows_pieces and pending.disk is not None
+                tables = [replace(one, rows=dict(one.rows), dots=dict(one.dots)) for one in pending.live() if is_staged]
+                staged = chain(*map(Incoming.staged_pieces, tables))
                 records.append(starmap(partial(staged_record, position, name), enumerate(staged)))
-                records.append([shipped_record(position, name, pending.source, pending.to_wire())])
+                wire = pending.to_wire(with_rows=not is_staged)
+                records.append([shipped_record(position, name, pending.source, wire)])
         return chain(*records)
 
     def prepare_again(self, operation: str, source: int, tables: Sequence[Any]) -> None:

@@ -141,6 +141,11 @@ class Incoming:
         vectors = [list(vector.items()) for vector in (self.vector, self.floor)]
         if not with_rows:
             return [table_id, [], [], [], *vectors, []]
+        if self.spilled is not None:
+            in_memory = Incoming(self.store, self.vector, self.floor)
+            for piece in self.pieces():
+                in_memory.add(piece)
+            return in_memory.to_wire()
         dots = [(key, *dot) for key, dot in self.dots.items()]
         return [table_id, list(self.rows), list(self.rows.values()), dots, *vectors, self.vanished()]
 

@@ -249,7 +249,7 @@ class NodeStorage:
                 index, term, configuration = parts[0], parts[1], configuration_from_wire(parts[2])
             elif kind == "save":
                 save.append(_read_save(read(packed)))
-            elif kind in ("prepared", "shipped", "spill"):
+            elif kind in ("prepared", "shipped", "spill", "staged"):
                 self._own.append(parts[0], packed)
             elif kind != "piece":
                 self._image = chain([packed], records)

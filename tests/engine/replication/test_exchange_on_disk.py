@@ -43,7 +43,7 @@ class Node:
         self.run(f"INSERT INTO t SELECT g, g, g, repeat('x', {width}) FROM generate_series({first}, {last}) g")
 
     def checkpoint(self):
-        self.con.session.database.storage.write_checkpoint()
+        self.con.session._database.storage.write_checkpoint()
 
     def state(self):
         dots = self.store.distributed

@@ -36,7 +36,7 @@ def test_a_later_source_supersedes_spooled_rows_while_the_receiver_writes(cluste
             writer.execute("WITH a AS (INSERT INTO r VALUES (:n)) INSERT INTO x VALUES (:n, 0)", {"n": -written})
             if gather.done():
                 break
-    assert gather.result().fetchall() == [("x", 0, 2, 500), ("x", 1, 2, 1000)]
+    assert gather.result().fetchall() == [("x", 0, 2, 1500), ("x", 1, 2, 1000)]
     assert target.execute("SELECT count(*), sum(v) FROM x").fetchall() == [(1500 + written, 1000)]
 
 
