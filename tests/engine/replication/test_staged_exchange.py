@@ -66,8 +66,9 @@ def pair(monkeypatch, request):
     source.con.execute("INSERT INTO child SELECT g, g FROM generate_series(1, 20) g")
     run_steps(target.pull(source))
     yield source, target
-    source.con.close()
-    target.con.close()
+    for node in (source, target):
+        node.con.close()
+        node.engine.disk.close()
 
 
 def change_much(source):
