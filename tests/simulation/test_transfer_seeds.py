@@ -7,6 +7,7 @@ import pytest
 from exdbsim.runs import SeedFailure, run_kind
 from exdbsql.cluster.core.backlog import Backlog
 from exdbsql.cluster.core.incoming_snapshot import IncomingSnapshot
+from exdbsql.engine.replication import received_tables
 
 READ, ADD = Backlog.read, IncomingSnapshot.add
 
@@ -47,3 +48,21 @@ def takes_pieces_as_they_come(incoming, piece):
 def test_a_broken_rule_is_found(owner, name, broken):
     with patch.object(owner, name, broken), pytest.raises(SeedFailure):
         [run_kind(seed, "backlogged") for seed in range(100)]
+
+
+@pytest.mark.parametrize(
+    "seeds",
+    [pytest.param(range(3), marks=pytest.mark.slow), pytest.param(range(3, 30), marks=pytest.mark.soak)],
+    ids=["few", "many"],
+)
+def test_tables_on_disk_and_in_memory_agree(seeds):
+    with patch.object(received_tables, "replace_rows", wraps=received_tables.replace_rows) as replace:
+        for seed in seeds:
+            run_kind(seed, "places")
+    assert replace.called
+
+
+@pytest.mark.slow
+def test_a_table_that_keeps_its_old_rows_is_found():
+    with patch.object(received_tables, "replace_rows"), pytest.raises(SeedFailure):
+        [run_kind(seed, "places") for seed in range(3)]

@@ -19,7 +19,7 @@ from exdbsim.engine_machine import EngineMachine
 from exdbsim.exchange_world import ExchangeWorld
 from exdbsim.explorer import Wanderings
 from exdbsim.lock_world import LockWorld
-from exdbsim.long_snapshots import Backlogged, Cramped, Paced
+from exdbsim.long_snapshots import Backlogged, Cramped, MixedPlaces, Paced
 from exdbsim.machine import Machine, Model
 from exdbsim.migration_machine import MigrationMachine
 from exdbsim.placed_exchanges import PlacedDurableExchanges, PlacedExchanges
@@ -72,6 +72,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "cramped": lambda seed, trace: Cramped(seed, trace=trace),
     "paced": lambda seed, trace: Paced(seed, trace=trace),
     "backlogged": lambda seed, trace: Backlogged(seed, trace=trace, disks=seed % 2 == 1),
+    "places": lambda seed, trace: Cramped(seed, trace=trace, machine=MixedPlaces, disks=seed % 2 == 1),
     "locks": LockWorld,
     "sequences": SequenceWorld,
     "advisory": AdvisoryWatchWorld,
