@@ -17,13 +17,13 @@ On a cluster node, the image contains only LOCAL and DISTRIBUTED rows.
 "saved" chunks of replicated tables are here too. They refer to local files, so no backup or snapshot has them.
 """
 
-from collections.abc import Callable, Collection, Generator, Iterable, Mapping
-from itertools import islice
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
+from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.durability.gathering import Gathering
-from exdbsql.engine.durability.table_reader import row_chunks, rows_per_chunk
+from exdbsql.engine.durability.table_reader import pinned_chunks, row_chunks, rows_per_chunk
 from exdbsql.engine.mvcc.disk.dots import DiskDots, open_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore, open_saved
 from exdbsql.engine.mvcc.table import TableStore
@@ -108,12 +108,9 @@ def _chunks(
         yield b""
         yield from heads
         sent = 0
-        for store in stores:
-            has_columns = by_column and suits_columns(store.count(), len(store.definition.columns))
-            max_rows = min(ROWS, rows_per_chunk(store.definition, has_columns))
-            for chunk, rows in row_chunks(transaction, store, max_rows, BYTES, has_columns):
-                sent += rows
-                yield chunk
+        for chunk, rows in _all_rows(transaction, stores, by_column):
+            sent += rows
+            yield chunk
         for store, blocks, vector, floor in numbered:
             table_id = store.definition.id
             keyed = ((key, origin, counter) for origin, block in blocks for counter, key in block.items())
@@ -125,6 +122,20 @@ def _chunks(
         yield pack(["end", sent])
     finally:
         transaction.end()
+
+
+def _all_rows(transaction: Transaction, stores: Iterable[TableStore], by_column: bool) -> Iterator[tuple[bytes, int]]:
+    """Tables on disk come last, after the transaction has ended, so that commits keep no versions meanwhile."""
+    pinned = []
+    for store in stores:
+        has_columns = by_column and suits_columns(store.count(), len(store.definition.columns))
+        max_rows = min(ROWS, rows_per_chunk(store.definition, has_columns))
+        if store.is_on_disk:
+            pinned.append(pinned_chunks(store, store.rows_at(transaction.snapshot), max_rows, BYTES, has_columns))
+        else:
+            yield from row_chunks(transaction, store, max_rows, BYTES, has_columns)
+    transaction.end()
+    yield from chain.from_iterable(pinned)
 
 
 def load(database: "Database", chunks: Iterable[bytes]) -> None:

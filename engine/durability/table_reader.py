@@ -1,8 +1,9 @@
 """Encodes a table at a snapshot in small steps, without copying its rows."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
+from exdbsql.engine.mvcc.disk.copies import row_batches
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.transaction import Transaction
@@ -36,8 +37,21 @@ def _cost(kind: SqlType) -> int:
 def row_chunks(
     transaction: Transaction, store: TableStore, max_rows: int, max_bytes: int, by_column: bool = False
 ) -> Iterator[tuple[bytes, int]]:
-    """Yield the "rows" chunks of an image, each with its number of rows. The transaction has written nothing."""
-    for keys, rows in store.export(transaction.snapshot, max_rows):
+    """Return the "rows" chunks of an image, each with its number of rows. The transaction has written nothing."""
+    return _chunks(store, store.export(transaction.snapshot, max_rows), max_bytes, by_column)
+
+
+def pinned_chunks(
+    store: TableStore, rows: Mapping[Key, Row], max_rows: int, max_bytes: int, by_column: bool
+) -> Iterator[tuple[bytes, int]]:
+    """Like `row_chunks`, for a result of `Storage.rows_at`, which needs no transaction."""
+    return _chunks(store, row_batches(rows, max_rows), max_bytes, by_column)
+
+
+def _chunks(
+    store: TableStore, batches: Iterator[tuple[list[Key], list[Row]]], max_bytes: int, by_column: bool
+) -> Iterator[tuple[bytes, int]]:
+    for keys, rows in batches:
         if rows:
             yield from _packed(store.definition.id, keys if store.primary is None else None, rows, max_bytes, by_column)
 

@@ -20,7 +20,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.disk.row_batches import row_batches
+from exdbsql.engine.mvcc.disk.copies import row_batches
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.certification import Remembered

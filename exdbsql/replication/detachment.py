@@ -9,27 +9,39 @@ holds the rows until then.
 DDL is refused while detached, because table numbers must be equal on all nodes.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, MutableMapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain, compress
 from pathlib import Path
+from typing import Final
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.definition_changes import checked_indexes
 from exdbsql.engine.ddl.node_local_rows import another_origin, is_recorded, successors
+from exdbsql.engine.mvcc.batches import CACHED_ROWS, batches_of
+from exdbsql.engine.mvcc.disk.copies import frozen_copy, row_batches
+from exdbsql.engine.mvcc.disk.dots import move_dots
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.disk.store import staged_like
+from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, covers, merged
+from exdbsql.engine.mvcc.version_vectors import Dots, KeyDots, covers, merged
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.replication.received_tables import replace_rows
 from exdbsql.engine.txn.commits import PreparedCommit, changes_of, reserve
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.rebuilds import RowChange, takes_writes
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.discarded_rows import report_doubtful, write_script
-from exdbsql.replication.local_changes import LocalChange, list_of, script_of
+from exdbsql.replication.local_changes import LocalChange, StreamedChanges, list_of, script_of
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import ClusterError, DdlNotSupportedError, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, TableKind
+
+_ORIGINALS_AT_ONCE: Final = 32
+"""A small write, such as a deletion, may replace a wide row."""
 
 
 def refuse_ddl() -> DdlNotSupportedError:
@@ -45,7 +57,7 @@ class Detachment:
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
-        self._before: dict[TableStore, dict[Key, Row | None]] = {}
+        self._before: dict[TableStore, MutableMapping[Key, Row | None]] = {}
         self._lock = new_lock()
         self._is_over = False
         engine.leave_cluster()
@@ -65,10 +77,20 @@ class Detachment:
                 raise refuse_ddl()
             for store, writes in changes_of(transaction):
                 if store.kind is TableKind.REPLICATED:
-                    before = self._before.setdefault(store, {})
-                    for key in writes:
-                        before.setdefault(key, store.newest(key))
+                    self._keep_originals(store, writes)
             transaction.commit()
+
+    def _keep_originals(self, store: TableStore, writes: Writes) -> None:
+        """The original rows of a table on disk are on disk too."""
+        before = self._before.setdefault(store, {})
+        if isinstance(before, dict) and (store.is_on_disk or isinstance(writes, SpilledWrites)):
+            spilled = SpilledWrites(self._engine.disk, store)
+            spilled.update(before)
+            before = self._before[store] = spilled
+        for batch in batches_of(writes):
+            keys = [key for key in batch if key not in before]
+            for at in range(0, len(keys), _ORIGINALS_AT_ONCE):
+                before.update({key: store.newest(key) for key in keys[at : at + _ORIGINALS_AT_ONCE]})
 
     def end(self, *, discard_to: Path | None) -> Path | None:
         """The node is about to attach.
@@ -84,39 +106,35 @@ class Detachment:
             OperationalError: the file cannot be written; nothing has changed.
         """
         with self._lock:
-            changes = self._changes()
-            if changes and discard_to is None:
+            changes = StreamedChanges(self._changes)
+            count = sum(1 for _ in changes)
+            if count and discard_to is None:
                 raise ClusterError(
-                    f"attaching would lose {len(changes)} local changes to replicated tables",
+                    f"attaching would lose {count} local changes to replicated tables",
                     sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
-                    detail=list_of(changes),
+                    detail=list_of(changes, count),
                     hint="Undo the changes, or save them to a file and discard them with ALTER CLUSTER ATTACH "
                     'DISCARD LOCAL CHANGES (in Python, attach(on_local_changes="discard")).',
                 )
             saved = None
-            if changes and discard_to is not None:
+            if count and discard_to is not None:
                 saved = write_script(discard_to, "local changes", script_of(changes, self._engine.dictionary))
-                self._undo(changes)
+                self._undo()
             self._is_over = True
             self._engine.return_to_cluster()
             return saved
 
-    def _changes(self) -> list[LocalChange]:
-        return [
-            LocalChange(store, key, row, store.newest(key))
-            for store, before in self._before.items()
-            for key, row in before.items()
-            if row != store.newest(key) and not store.dropped
-        ]
+    def _changes(self) -> Iterator[LocalChange]:
+        for store, before in self._before.items():
+            for key, row in () if store.dropped else before.items():
+                if row != (now := store.newest(key)):
+                    yield LocalChange(store, key, row, now)
 
-    def _undo(self, changes: Iterable[LocalChange]) -> None:
-        """What is replicated is again as the log left it (R2, deterministic certification)."""
-        by_store: dict[TableStore, dict[Key, Row | None]] = {}
-        for change in changes:
-            by_store.setdefault(change.store, {})[change.key] = change.before
+    def _undo(self) -> None:
+        """Return the replicated tables to the state of the log (R2, deterministic certification)."""
         engine = self._engine
         with engine.commit_lock:
-            engine.publish(list(by_store.items()), engine.head[1])
+            engine.publish([(store, rows) for store, rows in self._before.items() if not store.dropped], engine.head[1])
             engine.state_replaced_at = engine.head[0]
         engine.prune()
 
@@ -155,6 +173,7 @@ class KeptTables:
         engine = self._engine
         engine.exchange.drop_kept()  # without the rows that they build on, they would leave a gap (R10)
         with engine.commit_lock:
+            engine.exchange.complete_installation()
             aside = _SetAside(engine.head[1], engine.dictionary)
             for store in engine.tables.values():
                 if store.kind is not TableKind.REPLICATED and (store.count() or store.distributed or store.reserved):
@@ -165,14 +184,14 @@ class KeptTables:
 
     def _take(self, store: TableStore, aside: _SetAside) -> None:
         engine = self._engine
-        kept = TableStore(store.definition, engine.head[0], sized=store.size_of is not None)
-        kept.load(store.rows_at())
-        if kept.primary is not None:
-            kept.primary.rebuild()
+        kept = frozen_copy(store, engine.head[0])
         kept.distributed = store.distributed
         engine.origin = another_origin(store, engine.origin)
         if store.distributed is not None:
             store.distributed = Dots()
+        if store.is_on_disk:
+            move_dots(store.distributed, engine.disk)
+            replace_rows(engine, store, staged_like(store, engine.disk))
         engine.publish([(store, dict.fromkeys(store.rows_at()))], engine.head[1], ())
         aside.tables[kept] = {one for one in store.reserved.key_holders() if isinstance(one, PreparedCommit)}
         for prepared in aside.tables[kept]:
@@ -259,17 +278,38 @@ class KeptTables:
         """Rows that were written meanwhile stay, unless an exchange has brought a version that `old` has replaced."""
         engine = self._engine
         with engine.commit_lock:
-            rows: dict[Key, Row | None]
-            if store.distributed is None or old.distributed is None:
-                rows, dots = {key: row for key, row in old.rows_at().items() if store.newest(key) is None}, []
-            else:
-                known = old.distributed.vector
-                newer = {key for key, dot in store.distributed.items() if not covers(known, dot)}
-                rows = {key: old.newest(key) for key in (*old.rows_at(), *store.rows_at()) if key not in newer}
-                keyed = [(key, dot) for key, dot in old.distributed.items() if key not in newer]
-                dots = [(store, sorted(keyed, key=lambda one: one[1]))]
-            engine.publish([(store, rows)], engine.head[1], dots)
+            rows: MutableMapping[Key, Row | None] = {}
+            if old.is_on_disk or store.is_on_disk:
+                engine.placement.move_now(store)
+                rows = SpilledWrites(engine.disk, store)
+            for batch in _restored_rows(old, store):
+                rows.update(batch)
+            batches = _restored_dots(old, store)
+            first = next(batches, []) if store.is_on_disk else list(chain.from_iterable(batches))
+            engine.publish([(store, rows)], engine.head[1], [(store, first)] if first else ())
+            for keyed in batches:
+                engine.publish([(store, {})], engine.head[1], [(store, keyed)])
             if store.distributed is not None and old.distributed is not None:
                 store.distributed.vector = merged(store.distributed.vector, old.distributed.vector)
                 store.distributed.floor = merged(store.distributed.floor, old.distributed.floor)
         engine.prune()
+
+
+def _restored_rows(old: TableStore, store: TableStore) -> Iterator[Writes]:
+    for keys, rows in row_batches(old.rows_at(), CACHED_ROWS):
+        yield dict(compress(zip(keys, rows, strict=True), _are_restored(old, store, keys)))
+    for keys, _ in row_batches(store.rows_at(), CACHED_ROWS):
+        yield {key: None for key in compress(keys, _are_restored(old, store, keys)) if old.newest(key) is None}
+
+
+def _restored_dots(old: TableStore, store: TableStore) -> Iterator[KeyDots]:
+    if store.distributed is not None and old.distributed is not None:
+        for keyed in old.distributed.batches_unknown_to({}):
+            yield list(compress(keyed, _are_restored(old, store, [key for key, _ in keyed])))
+
+
+def _are_restored(old: TableStore, store: TableStore, keys: Sequence[Key]) -> list[bool]:
+    """For each key, whether `store` has no newer change than `old`."""
+    if store.distributed is None or old.distributed is None:
+        return [row is None for row in store.get_many(keys)]
+    return [dot is None or covers(old.distributed.vector, dot) for dot in store.distributed.get_many(keys)]
