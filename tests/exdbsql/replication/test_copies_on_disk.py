@@ -64,11 +64,11 @@ def test_a_wiped_node_is_rebuilt_and_restarts_alone(tmp_path, monkeypatch):
         cluster.start(2)
         cluster.ready()
         assert digests(cluster.connect(2), REPLICATED) == expected
+        assert sum(path.stat().st_size for path in tmp_path.glob("2/node-2/*.checkpoint")) < 100_000
         for node in range(3):
             cluster.crash(node)
-        assert sum(path.stat().st_size for path in tmp_path.glob("2/node-2/*.checkpoint")) < 100_000
         exdbsql.verify(tmp_path / "2")
-        cluster.open(2)
+        cluster.start(2)
         assert digests(cluster.connect(2), REPLICATED) == expected
         assert on_disk(cluster, 2) == set(ALL) - {"fixed"}
 
