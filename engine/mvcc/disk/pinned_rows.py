@@ -2,7 +2,7 @@
 
 from collections.abc import ItemsView, Iterator, Mapping, ValuesView
 from functools import cached_property
-from itertools import islice
+from itertools import chain, compress, islice
 from operator import itemgetter
 from typing import Any
 
@@ -46,18 +46,20 @@ class PinnedRows(Mapping[Key, Row]):
 
     def pairs(self) -> Iterator[Item]:
         """Iterate over the keys and rows, in the same order each time."""
-        former, writes = self._former, self._writes
-        for _, datas in self._space.batches():
-            items = zip(*self._layouts.decode_many(datas), strict=True)
-            yield from (
-                (one for one in items if one[0] not in former and one[0] not in writes) if former or writes else items
-            )
-        yield from ((key, row) for key, row in former.items() if row is not None and key not in writes)
-        yield from ((key, row) for key, row in writes.items() if row is not None)
+        return chain.from_iterable(zip(*batch, strict=True) for batch in self.batches())
 
     def batches(self) -> Iterator[tuple[list[Key], list[Row]]]:
-        """Yield the keys and rows in batches of a bounded size."""
-        rest = self.pairs()
+        """Yield the keys and rows in batches. Those of stored rows are bounded in bytes, however the widths vary."""
+        former, writes = self._former, self._writes
+        for _, datas in self._space.batches():
+            keys, rows = self._layouts.decode_many(datas)
+            if former or writes:
+                are_kept = [key not in former and key not in writes for key in keys]
+                keys, rows = list(compress(keys, are_kept)), list(compress(rows, are_kept))
+            if keys:
+                yield keys, rows
+        changed = chain((one for one in former.items() if one[0] not in writes), writes.items())
+        rest = ((key, row) for key, row in changed if row is not None)
         while batch := dict(islice(rest, self._batch_rows)):
             yield list(batch), list(batch.values())
 

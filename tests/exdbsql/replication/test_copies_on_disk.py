@@ -90,7 +90,8 @@ def test_a_backup_keeps_rows_and_storage_options(tmp_path):
         assert on_disk(cluster, 0) == set(ALL) - {"fixed"}
         tables = cluster.databases[0].dictionary.tables
         assert [tables[name].storage for name in REPLICATED] == ["auto", "disk", "memory"]
-    with exdbsql.open_database("dumped", exdbsql.load_dictionary(b"".join(dump).decode())) as database:
+        dumped = exdbsql.open_database("dumped", exdbsql.load_dictionary(b"".join(dump).decode()))
+    with dumped as database:
         assert digests(database.connect()) == expected
         assert [database.dictionary.tables[name].storage for name in REPLICATED] == ["auto", "disk", "memory"]
 
