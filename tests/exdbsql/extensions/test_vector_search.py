@@ -139,6 +139,7 @@ def test_other_dimensions_are_an_error(shared):
         shared.execute("SELECT id FROM item ORDER BY v <-> '[1]' LIMIT 1").fetchall()
 
 
+@pytest.mark.memory_store
 def test_snapshots_and_own_writes_share_one_cache(con, tmp_path, caches):
     with closing(exdbsql.connect(tmp_path / "db")) as old:
         old.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
@@ -153,6 +154,7 @@ def test_snapshots_and_own_writes_share_one_cache(con, tmp_path, caches):
     assert sum(len(part.rows) for part in cache._contents.parts) == 202
 
 
+@pytest.mark.memory_store
 def test_the_cache_outlives_small_changes_but_not_its_rows(con, caches, monkeypatch):
     monkeypatch.setattr(scan_cache, "MOST_CHANGES", 8)
     check(con, NEAREST)
@@ -178,6 +180,7 @@ def test_search_without_room_for_a_cache(shared, monkeypatch):
     check(shared, "SELECT id FROM item ORDER BY (v || v) <-> '[1,2,3,4,5,6,7,8]', id")
 
 
+@pytest.mark.memory_store
 def test_the_cache_is_counted_and_evicted(con, monkeypatch):
     engines, create = [], batch_forms.BatchSearch._request
     monkeypatch.setattr(batch_forms.BatchSearch, "_request", lambda s: engines.append(s.txn._database) or create(s))
