@@ -23,7 +23,7 @@ _FEW_WRITES: Final = 8
 
 
 def search(
-    store: "TableStore", branches: Iterable[Branch], snapshot: int, overlay: Overlay | None, most: int
+    store: "TableStore", branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int
 ) -> list[Key] | None:
     """Return distinct keys that include those of all visible matches, or None if an index may have more than `most`.
 

@@ -41,7 +41,9 @@ NULL_KEY: Final = b"\xfe"
 
 _SHORT_DIGITS: Final = 38
 _SHORT_LIMIT: Final = 10**_SHORT_DIGITS
-_TAG_AND_SIZE: Final = tuple(((0x80 + size) << 8 * size, size + 1) for size in ((bits + 7) // 8 for bits in range(129)))
+_TAG_AND_SIZE: Final[tuple[tuple[int, int], ...]] = tuple(
+    ((0x80 + size) << 8 * size, size + 1) for size in ((bits + 7) // 8 for bits in range(129))
+)
 """By the bit length of what follows a number's tag: the shifted tag, and the size of both."""
 _INVERTED: Final = bytes(reversed(range(256)))
 _PLUS_ONE: Final = bytes.maketrans(b"0123456789", b"123456789a")
@@ -51,9 +53,9 @@ _MICROSECOND: Final = timedelta.resolution
 def encode_key(value: Any) -> bytes:
     """Encode a SQL value or a tuple of them. Raises InternalError for any other class."""
     if type(value) is int and 0 <= value < _SHORT_LIMIT:  # the most common key needs no second call
-        value += value
-        tag, size = _TAG_AND_SIZE[value.bit_length()]
-        return (tag + value).to_bytes(size)
+        doubled: int = value + value
+        tag, size = _TAG_AND_SIZE[doubled.bit_length()]
+        return (tag + doubled).to_bytes(size)
     return _ENCODERS[type(value)](value)
 
 

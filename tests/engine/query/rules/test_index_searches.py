@@ -93,6 +93,7 @@ def test_invalid_definitions_are_refused(connection, ddl, sqlstate):
     assert caught.value.sqlstate == sqlstate
 
 
+@pytest.mark.memory_store
 def test_the_size_of_an_index_follows_its_terms(connection):
     (size,) = connection.execute("SELECT pg_relation_size('by_tags')").fetchone()
     assert 2500 * 50 < size < 2500 * 200
