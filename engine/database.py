@@ -19,6 +19,7 @@ from exdbsql.engine.replication.snapshot_import import SnapshotImport
 from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.engine.txn.disk_faults import require_room
 from exdbsql.engine.txn.index_keys import CostlyKeys
 from exdbsql.engine.txn.large.publication import preparing
 from exdbsql.engine.txn.moved_rows import with_guessed_origins
@@ -102,6 +103,8 @@ class Database(EngineState):
             with preparing(self, commits.changes_of(transaction)):
                 self.commit_locally(transaction)
             return
+        if self.disk.is_open:
+            require_room(self, transaction)
         if transaction.catalog is not None:
             if self.in_cluster:
                 raise InternalError("DDL in a cluster must use the replicated log")
@@ -176,6 +179,7 @@ class Database(EngineState):
         """
         if transaction.catalog is not None:
             try:
+                require_room(self, transaction)
                 return prepare_with_ddl(self, transaction, transaction.catalog, announce)
             finally:
                 transaction.end()
@@ -195,6 +199,8 @@ class Database(EngineState):
         if announce is not None:
             announce(prepared)
         try:
+            if self.disk.is_open:
+                require_room(self, transaction)
             for store, _ in changes:
                 if store.functional_indexes:
                     self._prepare_with_keys(transaction, prepared, changes, replicated)

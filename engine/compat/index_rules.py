@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from exdbsql.engine.compat.rules import LEVEL_0_RULES, LEVEL_1_RULES
 from exdbsql.engine.database import Database
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.computed_index import ComputedIndex, IndexFunction
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
@@ -49,6 +50,8 @@ class OldIndexRules:
                     self._check(index, writes)
                 elif (violation := constraints.index_violation(store, index, writes)) is not None:
                     return violation
+        except DiskError:
+            raise
         except Error as error:
             return error
         return None

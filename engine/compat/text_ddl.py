@@ -22,6 +22,7 @@ from exdbsql.engine.ddl import ddl_commits
 from exdbsql.engine.ddl.definitions import SchemaChange, install_schema_change
 from exdbsql.engine.ddl.in_doubt_commits import holder_of_rows, reserved_again
 from exdbsql.engine.ddl.node_local_rows import UNKNOWN_TABLE
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.foreign_key_checks import Written
@@ -68,6 +69,8 @@ def apply_statement(database: Database, position: int, kind: str, text: str) -> 
     def apply() -> Error | None:
         try:
             install_schema_change(database, prepare_statements(database, statements, {}, in_log=True))
+        except DiskError:
+            raise
         except Error as error:
             return error
         finally:
@@ -115,6 +118,8 @@ def read_entry(
             statements = _statements(database, texts)
             change = under_rules_of(texts, prepare_statements, database, statements, written, in_log=True)
             ddl_commits.certify_rows(database, position, change, rows, has_changed)
+        except DiskError:
+            raise
         except Error as error:
             ddl_commits.abort_entry(database, position, prepared)
             return error

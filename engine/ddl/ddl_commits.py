@@ -29,6 +29,7 @@ from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.certification import REWRITTEN, WINDOW, CertificationHistory, certify, too_old
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.ddl_parts import without_parts
+from exdbsql.engine.txn.disk_faults import halting
 from exdbsql.engine.txn.foreign_key_checks import links_to_recheck, with_rewritten_orphans
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
@@ -117,7 +118,8 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
                 database.publish(placed, database.head[1], dots, is_written=True)
         except BaseException:
             if is_written:
-                _finish(database, schema_change, placed, dots, version)
+                with halting(database):
+                    _finish(database, schema_change, placed, dots, version)
             raise
     transaction.given_values.renumber(schema_change.ids)
 

@@ -45,6 +45,7 @@ class Disk:
     Attributes:
         folder: the working folder, which is emptied on opening and removed on closing. None selects a temporary one.
         memory_bytes: for caches and write buffers. RocksDB gets half, and decoded rows get the rest.
+        is_open: whether anything has used the disk.
         work_s: estimates the time to repeat all writes so far.
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
         failure: why the contents cannot be used any more, or None.
@@ -52,6 +53,7 @@ class Disk:
 
     def __init__(self, folder: Path | None = None, memory_bytes: int = DEFAULT_MEMORY) -> None:
         self.folder, self.memory_bytes = folder, memory_bytes
+        self.is_open = False
         self.work_s = 0.0
         self.is_committing: Callable[[], bool] = lambda: False
         self.failure: DiskError | None = None
@@ -74,13 +76,8 @@ class Disk:
         """The open database."""
         with self._lock:
             if (failure := self.failure) is not None:
-                raise DiskError(failure.message, sqlstate=failure.sqlstate, hint=failure.hint)
+                raise failure.again()
             return self._rocks or self._open()
-
-    @property
-    def is_open(self) -> bool:
-        """Whether anything has used the disk."""
-        return self._rocks is not None
 
     def _open(self, saved: Path = Path(), files: Files = (), is_reader: bool = False) -> Rocks:
         if self._remove is not None:  # an earlier attempt has failed
@@ -96,6 +93,9 @@ class Disk:
         except OSError as problem:
             raise disk_error(problem) from None
         self._rocks = Rocks(self._files, self.memory_bytes // 2, any(map(Path.is_symlink, self._files.iterdir())))
+        self._remove.detach()
+        self._remove = weakref.finalize(self, _remove, self._files, self._process, self._rocks)
+        self.is_open = True
         atexit.register(self._close_at_exit)  # no thread may be inside RocksDB when the interpreter ends
         for ticker in self._tickers:
             ticker.start()
@@ -156,9 +156,16 @@ class Disk:
 
     # Free space
 
+    def require_writable(self) -> None:
+        """Raise DiskError until RocksDB has recovered from an error of its threads."""
+        self.rocks.write(b"", [])
+
     def require_room(self, more_bytes: int = 0) -> None:
         """Raise DiskError unless `more_bytes` can be written, beside a reserve for the commits that are logged already."""
-        self.rocks.write(b"", [])  # fails until RocksDB has recovered from an error of its threads
+        self.require_writable()
+        self._require_free(more_bytes)
+
+    def _require_free(self, more_bytes: int) -> None:
         needed = more_bytes + _RESERVED_BUFFERS * max(buffer_bytes(self.memory_bytes // 2), _ROOM_TEST_BYTES)
         try:
             free = shutil.disk_usage(self._files).free
@@ -171,6 +178,11 @@ class Disk:
                 detail=f"The file system has {free >> 10} kB free, and {needed >> 10} kB are required.",
                 hint="Free disk space, or drop or truncate a table.",
             )
+
+    def keep_reserve(self, more_bytes: int) -> None:
+        """Call this before a temporary file grows. It must not take the room that logged commits need."""
+        if self.is_open and not self.is_committing():
+            self._require_free(more_bytes)
 
     def delete_released(self) -> None:
         """Delete the key spaces that nothing refers to any more. After an error, the next call continues."""
@@ -254,12 +266,13 @@ class Disk:
         current = {file.name for file in self.rocks.files()}
         return sum(size for name, size, _ in inventory.files if name.endswith(TABLE_FILE) and name not in current)
 
-    def verify(self) -> None:
-        """Read all keys and values, which checks their checksums."""
-        start, stop = prefix_of(0), prefix_of(_LAST_NUMBER)
+    def verify(self, progress: Callable[[int], object] = lambda done: None) -> None:
+        """Read all keys and values, which checks their checksums. `progress` receives the bytes of values so far."""
+        start, stop, done = prefix_of(0), prefix_of(_LAST_NUMBER), 0
         cursor = self.rocks.cursor(start, stop)
-        while keys := cursor.read(start, stop, False, BATCH_KEYS, 0)[0]:
-            start = keys[-1] + b"\0"
+        while (batch := cursor.read(start, stop, False, BATCH_KEYS, 0))[0]:
+            start, done = batch[0][-1] + b"\0", done + sum(map(len, batch[1]))
+            progress(done)
 
     def file_bytes(self) -> int:
         """Return the size of the current table files."""
@@ -280,7 +293,7 @@ class Disk:
         self.fail(DiskError("could not access table files: the database is closed", sqlstate=IO_ERROR))
         atexit.unregister(self._close_at_exit)
         with self._lock:
-            rocks, self._rocks = self._rocks, None
+            rocks, self._rocks, self.is_open = self._rocks, None, False
             for cursor in list(self._cursors):
                 cursor.close()
         if rocks is not None:
@@ -300,8 +313,10 @@ def _close(reference: "weakref.ref[Disk]") -> None:
         disk.close()
 
 
-def _remove(files: Path, process: int) -> None:
+def _remove(files: Path, process: int, rocks: Rocks | None = None) -> None:
     if process == os.getpid():  # not in a forked child
+        if rocks is not None:
+            rocks.stop()  # it flushes, and would pause if the folder were gone
         shutil.rmtree(files, ignore_errors=True)
         with suppress(OSError):  # the database has been opened again
             files.parent.rmdir()

@@ -7,6 +7,10 @@ from exdbsql.schema.errors import OperationalError
 class DiskError(OperationalError):
     """A fault of this node's table files. It says nothing about a transaction, so it is never a verdict."""
 
+    def again(self) -> "DiskError":
+        """Return a copy to raise, because a stored error would collect tracebacks."""
+        return DiskError(self.message, sqlstate=self.sqlstate, hint=self.hint)
+
 
 def disk_error(problem: Exception) -> Exception:
     """Return the error to raise. The binding raises a plain `Exception` with RocksDB's status, which names the file."""

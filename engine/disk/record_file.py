@@ -16,6 +16,7 @@ class RecordFile:
     """A list of byte strings in a file without a name, which disappears with the object. Failures raise DiskError."""
 
     def __init__(self, disk: Disk) -> None:
+        self._disk = disk
         try:
             with tempfile.TemporaryFile(dir=disk.temporary_folder()) as file:
                 self._descriptor = os.dup(file.fileno())
@@ -32,6 +33,7 @@ class RecordFile:
 
     def append(self, record: bytes) -> int:
         """Add a record, and return its number."""
+        self._disk.keep_reserve(len(record))
         rest, offset = memoryview(crc32(record).to_bytes(4) + record), self._offsets[-1]
         try:
             while rest:

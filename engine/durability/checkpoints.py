@@ -69,7 +69,7 @@ class Checkpoints:
         content: Callable[[], Callable[[], Content] | None],
         saves_disk: Callable[[], bool] = lambda: True,
     ) -> None:
-        self.is_under_way = False
+        self.is_under_way = self._is_beginning = False
         self._log, self._database, self._content, self._saves_disk = log, database, content, saves_disk
         self._rest: tuple[CheckpointFile, Generator[bytes, None, None]] | None = None
         self._writing = new_lock()
@@ -155,20 +155,26 @@ class Checkpoints:
                 return
             self._abandon()
             try:
+                self._is_beginning = self._schedule.is_due()
                 self._start(make)
-                if self._schedule.is_due():  # with few tables in memory, it is valid before the commit returns
+                if self._is_beginning:  # with few tables in memory, it is valid before the commit returns
                     self._write(BRIEF)
             except Error as error:
                 self._give_up(error)
             except BaseException:  # an interrupt: perhaps it lacks its head
                 self._abandon()
                 raise
+            finally:
+                self._is_beginning = False
 
     def advance(self, *, is_brief: bool = False) -> None:
         """Write the next part of the checkpoint, unless another thread is doing so.
 
         With `is_brief`, a large share is left to later calls, which the caller must make also while nothing is committed.
         """
+        if self._is_beginning:  # the thread may have been quicker than the commit that made the checkpoint due
+            with self._writing:
+                return
         if not self._writing.acquire(blocking=False):
             return
         try:

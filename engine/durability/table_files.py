@@ -25,11 +25,16 @@ def open_disk(database: Database, log: WriteAheadLog, dictionary: Dictionary | N
     """Give an empty database the files of the checkpoint whose first record has been read, and then its definitions."""
     disk, is_reader = database.disk, isinstance(log, LogReader)
     disk.folder = Path(gettempdir(), f"exdbsql-{token_hex(8)}") if is_reader else log.folder / WORKING_TABLES
-    if log.table_files is not None:
-        folder, inventory = log.table_files
-        disk.restore(folder, Inventory(*unpack_tuples(inventory)), is_reader=is_reader)
+    restore_saved(disk, log)
     if dictionary is not None:
         adopt(database, dictionary)
+
+
+def restore_saved(disk: Disk, log: WriteAheadLog) -> None:
+    """Open an unused disk with the table files of that checkpoint, if it has any."""
+    if log.table_files is not None:
+        folder, inventory = log.table_files
+        disk.restore(folder, Inventory(*unpack_tuples(inventory)), is_reader=isinstance(log, LogReader))
 
 
 def close_disk(database: Database) -> None:

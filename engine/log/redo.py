@@ -35,6 +35,7 @@ from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.version_vectors import Dot, DotRun, Dots, StoreDots, merged
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_columns
@@ -81,6 +82,10 @@ class Redo:
         """Whether changes of this table are written here."""
         is_in_cluster_log = store.kind is TableKind.REPLICATED and self._database.in_cluster
         return not (is_in_cluster_log or store.definition.is_temporary)
+
+    def stop(self, failure: OperationalError) -> None:
+        """See `WriteAheadLog.stop`."""
+        self._log.stop(failure)
 
     def _write(self, record: list[Any]) -> None:
         self._append(pack(record))

@@ -410,6 +410,12 @@ class WriteAheadLog:
         )
         return self._failure
 
+    def stop(self, failure: OperationalError) -> None:
+        """Sync the log, and reject all further writes with `failure`."""
+        with contextlib.suppress(OperationalError):
+            self.sync()
+            self._failure = failure
+
     def _trim(self) -> None:
         """Remove what a refused write has left behind the last record."""
         try:
@@ -520,6 +526,11 @@ class LogReader(WriteAheadLog):
     def is_superseded(self) -> bool:
         """Whether a newer checkpoint has appeared, so that files may have been deleted."""
         return self._newest_checkpoint() != self.checkpoint_path
+
+    @property
+    def table_bytes(self) -> int:
+        """The size of the checkpoint's table files."""
+        return sum(path.stat().st_size for path in self.checkpoint_path.with_suffix(_TABLES).glob("*"))
 
     @property
     def stored_bytes(self) -> int:

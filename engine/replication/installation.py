@@ -24,6 +24,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.txn.commits import PreparedCommit
+from exdbsql.engine.txn.disk_faults import halting
 from exdbsql.schema.base.shipment import Phase, Progress
 from exdbsql.schema.base.steps import BLOCKED, Steps
 
@@ -77,7 +78,8 @@ class Installation:
             raise self._failure
         self.steps_done += 1
         try:
-            return next(self._steps, None)
+            with halting(self._database):
+                return next(self._steps, None)
         except BaseException as error:
             self._failure = error
             raise

@@ -16,6 +16,7 @@ from exdbsql.engine.replication.replicated_state import FORMAT
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.claims import Claim, claim_from_wire
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.engine.txn.disk_faults import halting
 from exdbsql.engine.txn.history_summary import HistorySummary
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
@@ -118,7 +119,7 @@ class SnapshotImport:
         """
         self.require_complete()
         database = self._database
-        with database.commit_lock:
+        with database.commit_lock, halting(database):
             adopt(database, self._dictionary, rows=lambda: self._publish_rows(committed))
             database.state_replaced_at = database.head[0]
             database.sequences.replace(self._sequences, self._sequence_versions)

@@ -11,6 +11,7 @@ from typing import Final
 
 from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
@@ -26,6 +27,7 @@ from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.engine.txn.disk_faults import halt, halting
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.interruption import finish_publication
@@ -75,6 +77,7 @@ class EngineState:
         allowed_growth: while the process is short of memory, the bytes that one transaction may add; otherwise None.
         memory_used: estimated row bytes, counted only if there is a limit.
         disk: the files of the tables that are on disk.
+        failure: why the database has halted (:mod:`.disk_faults`), or None.
         placement: moves tables between memory and disk.
         installing: the tables into which a large exchange is being installed.
         hurry_installation: completes that installation, unless it has not changed a row yet.
@@ -96,7 +99,7 @@ class EngineState:
     # Every commit reads these attributes, and slots are faster than the dictionary that holds the others.
     __slots__ = (
         *("__dict__", "__weakref__", "code", "commit_lock", "dictionary", "head", "in_force", "is_debug"),
-        *("placement", "prune_wanted", "recent", "redo", "installing", "sequences", "snapshots", "unpruned"),
+        *("failure", "placement", "prune_wanted", "recent", "redo", "installing", "sequences", "snapshots", "unpruned"),
     )
 
     def __init__(
@@ -147,6 +150,7 @@ class EngineState:
         self.records_layouts = True
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.before_ddl: Callable[[], None] | None = None
+        self.failure: DiskError | None = None
         self._closed = False
         self.origin = node_id
 
@@ -170,7 +174,7 @@ class EngineState:
             NotSupportedError: the isolation level is none of "read committed", "repeatable read", "serializable".
         """
         if self._closed:
-            raise InterfaceError("the database is closed")
+            raise InterfaceError("the database is closed") if self.failure is None else self.failure.again()
         if isolation in _SNAPSHOT_LEVELS:
             transaction = Transaction(self, read_only, isolation, is_plain=True)
         elif isolation == SERIALIZABLE:
@@ -231,6 +235,8 @@ class EngineState:
         """
         if self.installing and self.is_closed_to(changes):
             self.hurry_installation()
+        if self.failure is not None:
+            raise self.failure.again()
         version = self.head[0] + 1
         placement = self.placement
         for store, writes in changes:
@@ -265,9 +271,12 @@ class EngineState:
                     if store.distributed is not None:
                         store.distributed.record(made)
             self.head = (version, position)
-        except BaseException:
+        except BaseException as problem:
             if is_written or self.redo is None:
-                finish_publication(self, version, position, changes, dots)
+                if isinstance(problem, DiskError):
+                    raise halt(self, problem) from None
+                with halting(self):
+                    finish_publication(self, version, position, changes, dots)
             raise
         holders = self.snapshots.holders
         if committer is not None:

@@ -1,4 +1,4 @@
-"""Recovers a data directory into memory with the code that opens it, without locking or changing it."""
+"""Recovers a data directory with the code that opens it, without locking or changing it."""
 
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.settings import ReplicaConfig

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -13,12 +13,15 @@ from exdbsql.backup.in_memory import BACKUP, read_settings
 from exdbsql.backup.information import BackupInfo, PathName, Progress
 from exdbsql.backup.trial_recovery import recover_node, recover_standalone
 from exdbsql.cluster.replica.membership_file import MembershipFile
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.durability.table_files import close_disk, restore_saved
 from exdbsql.engine.log.wal import NODE_FORMAT, LogReader
+from exdbsql.engine.placement.settings import SMALLEST_CACHE
 from exdbsql.engine.query.runtime.digests import digest_text, hash_sum
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
 from exdbsql.schema.model.table import Table, TableKind
-from exdbsql.schema.sqlstate import DATA_CORRUPTED, UNDEFINED_FILE
+from exdbsql.schema.sqlstate import DATA_CORRUPTED, DISK_FULL, UNDEFINED_FILE
 from exdbsql.schema.types.codec import unpack_tuples
 from exdbsql.schema.types.column_batches import count_rows
 
@@ -133,13 +136,19 @@ def _verify_data(folder: Path, result: Verification, replay: bool, progress: Pro
 def _read_data(reader: LogReader, replay: bool, progress: Progress) -> None:
     """The first pass names damaged files. The second one finds intact records that do not fit together."""
     size = reader.stored_bytes
-    total = 2 * size if replay else size
+    of_log = 2 * size if replay else size
+    total = of_log + reader.table_bytes
     reader.progress = lambda done: progress(min(done, size), total)
     head = _check_records(reader)
-    if replay:
-        second = LogReader(reader.folder)
-        second.progress = lambda done: progress(min(size + done, total), total)
-        _replay(second, head)
+    with closing(Disk(memory_bytes=SMALLEST_CACHE)) as disk:
+        restore_saved(disk, reader)  # now, before a running database deletes them
+        if replay:
+            second = LogReader(reader.folder)
+            second.progress = lambda done: progress(min(size + done, of_log), total)
+            _replay(second, head)
+        if disk.is_open:
+            disk.verify(lambda done: progress(min(of_log + done, total), total))
+            progress(total, total)
 
 
 def _check_records(reader: LogReader) -> Any:
@@ -162,9 +171,11 @@ def _replay(reader: LogReader, head: Any) -> None:
         try:
             if reader.format_version == NODE_FORMAT:
                 named = re.fullmatch(r"node-(\d+)", reader.folder.name)
-                recover_node(reader, int(named[1]) if named else head[-1])
+                close_disk(recover_node(reader, int(named[1]) if named else head[-1]).engine)
             else:
-                recover_standalone(reader)
+                close_disk(recover_standalone(reader))
         except Error as error:
+            if error.sqlstate == DISK_FULL:  # of the temporary folder
+                raise
             message = f"{reader.folder} cannot be recovered: {error.message}"
             raise OperationalError(message, sqlstate=DATA_CORRUPTED) from error

@@ -324,6 +324,7 @@ class Database:
             self.group_commit.close()
         if self.storage is not None:
             self.storage.close()
+        self.engine.disk.close()
 
     def after_fork(self) -> None:
         """Close the database in a forked child without sending messages."""

@@ -1,6 +1,7 @@
 """Records what a program does to a directory tree, in the model of crash_states.py, and injects faults.
 
 The tree is scanned around each intercepted call, so writes through file objects are recorded too.
+RocksDB's calls cannot be intercepted. Its working folder is left out, and a saved copy counts as synced, but not its name.
 """
 
 import errno
@@ -14,6 +15,8 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from crash_states import ROOT, Directory, File, after_kill, after_power_cut, cached, walk, write_state
+
+from exdbsql.engine.log.wal import WORKING_TABLES
 
 SYNCS = ("fsync", "fdatasync")
 CHANGES = ("pwrite", "ftruncate", "truncate", "rename", "replace", "unlink", "mkdir", "rmdir")
@@ -72,8 +75,12 @@ class Recorder:
                 self._record("promise")
 
     def _call(self, name, real, target, *arguments, **options):
+        if WORKING_TABLES in str(target):
+            return real(target, *arguments, **options)
         with self._lock:
             if self._has_ended:  # another thread waited for the lock while the descriptors were closed
+                return real(target, *arguments, **options)
+            if "dir_fd" in options and isinstance(target, str) and not target.endswith(".sst"):  # within `rmtree`
                 return real(target, *arguments, **options)
             self._record(f"before {name}")
             number = self._numbers.get(_identity(target)) if isinstance(target, int) else None
@@ -102,22 +109,26 @@ class Recorder:
         self._numbers[_identity(descriptor)] = number
         self._inodes.setdefault(number, Directory({}) if stat.S_ISDIR(os.fstat(descriptor).st_mode) else File())
 
-    def _scan(self, number=ROOT):
+    def _scan(self, number=ROOT, is_synced=False):
         inode, descriptor = self._inodes[number], self._descriptors[number]
         if isinstance(inode, File):
             if (data := os.pread(descriptor, os.fstat(descriptor).st_size, 0)) != inode.current:
-                self._inodes[number] = inode.written(data)
+                self._inodes[number] = File((data,)) if is_synced else inode.written(data)
             return
         before, now, changes = inode.current, {}, {}
         for name in sorted(os.listdir(descriptor)):
+            if name.endswith((WORKING_TABLES, ".tables.tmp")):
+                continue
             if (identity := _identity(name, descriptor)) not in self._numbers:
                 self._hold(name, len(self._inodes), descriptor)
             now[name] = self._numbers[identity]
-            self._scan(now[name])
+            self._scan(now[name], is_synced or name.endswith(".tables"))
         for name, child in (before | now).items():
             if before.get(name) != now.get(name):
                 changes.setdefault(child, {})[name] = now.get(name)
-        self._inodes[number] = Directory(inode.durable, (*inode.changes, *changes.values()))
+        self._inodes[number] = (
+            Directory(now) if is_synced else Directory(inode.durable, (*inode.changes, *changes.values()))
+        )
 
 
 def _identity(target, parent=None):

@@ -13,6 +13,7 @@ import exdbsql
 import forked
 import loopback
 from exdbsql.daemon.initialize import InitPlan, write_cluster
+from exdbsql.engine.placement import settings
 from local_cluster import running
 from waiting import eventually
 
@@ -88,6 +89,25 @@ def test_commits_resume_when_space_is_back(small):
         insert(con, key)
         con.execute("CREATE TABLE other (id integer)")
     assert stored(small / "db") == key + 1
+
+
+def test_tables_on_disk_keep_a_reserve(small, monkeypatch):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", cache=1 << 20, spill=100_000))
+    with filled(exdbsql.connect(small / "db")) as con:
+        with full(small, free=SIZE // 2), no_space(small):
+            con.execute("INSERT INTO item SELECT id + 10 * g, body FROM item, generate_series(1, 100) g")
+        with full(small, free=SIZE // 4):
+            with no_space(small):
+                for key in itertools.count(10):
+                    insert(con, key)
+            assert count(con) == key > 10
+        insert(con, key)
+        con.session._database.storage.write_checkpoint()
+    with full(small, free=SIZE // 16), exdbsql.connect(small / "db") as con:
+        assert count(con) == key + 1
+        con.execute("TRUNCATE item")
+        con.commit()
+    assert stored(small / "db") == 0
 
 
 def test_a_database_opens_on_a_full_disk(small, tmp_path):

@@ -58,29 +58,29 @@ def restore(disk, params=None, is_disk=True):
 
 def open_standalone(folder):
     with closing(Storage.open(folder)) as storage:
-        return storage.engine
+        return committed(storage.engine)
 
 
 def open_node(folder):
-    return recover_node(LogReader(folder / "node-0"), 0).engine
+    return committed(recover_node(LogReader(folder / "node-0"), 0).engine)
 
 
 def open_in_memory(folder):
     with open_staged(folder, None) as staged:
-        return staged.standalone_engine(None, True)
+        return committed(staged.standalone_engine(None, True))
 
 
-def restored_rows(open_engine, root):
+def restored_rows(read_commits, root):
     """The directory is empty, refused or complete."""
     if not any(path.is_file() for path in root.rglob("*")):
         return 0
     if any(root.rglob("restore-in-progress")):
-        for use in (verified, open_engine):
+        for use in (verified, read_commits):
             with pytest.raises(exdbsql.OperationalError, match="unfinished restore"):
                 use(root / "db")
         return 0
     assert verified(root / "db").warnings == []
-    assert committed(open_engine(root / "db")) == {0, 1, 2}
+    assert read_commits(root / "db") == {0, 1, 2}
     return 6
 
 

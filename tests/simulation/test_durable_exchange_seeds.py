@@ -7,6 +7,10 @@ import pytest
 from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.folder_disk import FolderDisk
 from exdbsim.runs import first_broken, run_kind
+from exdbsql.cluster.replica import long_log
+from exdbsql.engine.placement import settings
+from exdbsql.replication import record_queue
+from exdbsql.replication.node_storage import NodeStorage
 
 SEEDS = 12
 SPAN = 30
@@ -21,6 +25,17 @@ def test_nodes_come_back_with_what_they_had_promised() -> None:
         assert isinstance(world, DurableExchanges)
         checkpoints += sum(node.disk.checkpoints for node in world.nodes if isinstance(node.disk, FolderDisk))
     assert checkpoints > SEEDS
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("seeds", [pytest.param(3, marks=pytest.mark.slow), pytest.param(20, marks=pytest.mark.soak)])
+def test_with_tables_on_disk_and_spooled_recovery(monkeypatch: pytest.MonkeyPatch, seeds: int) -> None:
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", cache=1 << 20))
+    monkeypatch.setattr(NodeStorage, "_saves_disk", lambda _: True)  # these worlds activate no feature level
+    monkeypatch.setattr(long_log, "HELD_BYTES", 0)
+    monkeypatch.setattr(record_queue, "HELD_BYTES", 0)
+    for seed in range(seeds):
+        assert isinstance(run_kind(seed, "durable"), DurableExchanges)
 
 
 @pytest.mark.timeout(300)

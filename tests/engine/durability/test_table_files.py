@@ -10,6 +10,7 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.disk import rocks, ticker
+from exdbsql.engine.disk.errors import disk_error
 from exdbsql.engine.durability import disk_schedule
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.placement import settings
@@ -99,6 +100,45 @@ def test_a_missing_file_is_named(folder):
         with pytest.raises(exdbsql.OperationalError, match=f"{file} is missing") as caught:
             use(folder)
         assert caught.value.sqlstate == "XX001"
+
+
+def test_a_damaged_block_is_named_and_never_read(folder):
+    with opened(folder) as (con, storage):
+        fill(con, 30, WIDTH)
+        storage.write_checkpoint()
+    file = max(folder.glob("*.tables/*.sst"), key=lambda path: path.stat().st_size)
+    with file.open("r+b") as data:
+        data.seek(file.stat().st_size // 2)
+        data.write(b"damage")
+    with opened(folder) as (con, _):
+        for use in (lambda: count(con), lambda: exdbsql.verify(folder)):
+            with pytest.raises(exdbsql.OperationalError, match=file.name) as caught:
+                use()
+            assert caught.value.sqlstate == "XX001"
+
+
+@pytest.mark.parametrize("ddl", ["SELECT 1", "CREATE TABLE later (n integer)"])
+def test_a_logged_commit_that_cannot_be_applied_is_recovered(folder, ddl):
+    def fail(*_):
+        raise disk_error(OSError("No space left on device"))
+
+    with opened(folder) as (con, storage), con.session._database.connect() as other:
+        con.execute("CREATE TABLE small (n integer PRIMARY KEY) WITH (storage = memory)")
+        other.execute("BEGIN")
+        other.execute("INSERT INTO small VALUES (2)")
+        for statement in ("BEGIN", ddl, "INSERT INTO small VALUES (1)", "DELETE FROM item WHERE n = 1"):
+            con.execute(statement)
+        storage.engine.disk.write = fail
+        for use in (con.commit, lambda: count(con), storage.write_checkpoint):
+            with pytest.raises(exdbsql.OperationalError, match="has stopped.*No space") as caught:
+                use()
+            assert caught.value.sqlstate == "58030"
+        assert other.execute("SELECT n FROM small").fetchall() == [(2,)]
+        with pytest.raises(exdbsql.OperationalError, match="has stopped"):
+            other.commit()
+        assert storage.is_failing
+    with opened(folder) as (con, _):
+        assert (count(con), con.execute("SELECT n FROM small").fetchall()) == (ROWS - 1, [(1,)])
 
 
 def test_a_large_commit_returns_with_its_checkpoint(folder, monkeypatch):

@@ -17,6 +17,7 @@ from typing import NamedTuple
 from exdbsim.checks import Violation
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved
 from exdbsql.engine.database import Database
+from exdbsql.engine.durability.table_files import close_disk
 from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.replication.node_storage import NodeStorage
@@ -95,6 +96,7 @@ class FolderDisk:
         if self._is_open:
             self._is_open = False
             self.storage.after_fork()
+            close_disk(self.storage.engine)
 
     @property
     def is_replaced(self) -> bool:

@@ -36,6 +36,7 @@ class RowFile(Sequence[Any]):
         except OSError as problem:
             raise _error(problem) from None
         finalize(self, self._file.close)
+        self._keep_reserve = area.keep_reserve
         self._offsets, self._first_rows, self._checksums = array("Q", [0]), array("Q", [0]), array("I")
         self._last_read: tuple[int, list[Any]] = -1, []
 
@@ -64,6 +65,8 @@ class RowFile(Sequence[Any]):
         pickler.dispatch_table = _REDUCERS
         pickler.dump(rows)
         rest = data = memoryview(buffer.getvalue())
+        if self._keep_reserve is not None:
+            self._keep_reserve(len(data))
         try:
             self._file.seek(self._offsets[-1])
             while rest:

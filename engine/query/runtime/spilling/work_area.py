@@ -1,6 +1,6 @@
 """The memory that one operator may use, and the measurement of its rows."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from itertools import chain, islice, zip_longest
@@ -29,6 +29,7 @@ class WorkArea(NamedTuple):
 
     size_bytes: int
     folder: Path | None
+    keep_reserve: Callable[[int], None] | None = None
 
     def chunks(self, rows: Iterable[Any]) -> Iterator[Chunk]:
         """Read and measure rows in chunks that are small beside the area. Each chunk is a yield point."""
@@ -59,7 +60,11 @@ def work_area(txn: Transaction) -> WorkArea:
     """The area for each operator of a statement."""
     database, limit = txn._database, txn.given_values.work_memory
     size = database.placement.spill_bytes
-    return WorkArea(min(size, limit // _AREAS_PER_STATEMENT) if limit else size, database.disk.temporary_folder())
+    return WorkArea(
+        min(size, limit // _AREAS_PER_STATEMENT) if limit else size,
+        database.disk.temporary_folder(),
+        database.disk.keep_reserve,
+    )
 
 
 def estimated_bytes(values: Sequence[Any]) -> int:
