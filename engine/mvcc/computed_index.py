@@ -70,7 +70,7 @@ class ComputedIndex(Index):
         known: the values that running commits have computed for a costly index.
         created_at: the log position from which every origin has had the index, as far as this node knows.
         failure: the last error of the expression for a committed row, or None.
-        is_reviewed: whether its entries come from a checkpoint, at which they had no conflicts.
+        is_reviewed: whether its entries come from a checkpoint or a snapshot, and were checked for conflicts then.
         warnings: the kinds of problem that have been reported.
     """
 

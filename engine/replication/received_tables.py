@@ -51,7 +51,7 @@ class _ReceivedTable:
         if self.staged is None:
             self.rows.update(rows)
         else:
-            self.staged.fill(rows)
+            _fill(self.staged, rows)
 
     def measure(self, rows: dict[Key, Row]) -> int:
         """Count new rows in `size`, and return their bytes."""
@@ -79,7 +79,7 @@ class _ReceivedTable:
     def drain(self, count: int) -> None:
         """Move rows of a staged table out of memory."""
         while self.staged is not None and self.rows and count > 0:
-            self.staged.fill(dict(self.rows.popitem() for _ in range(min(_DRAINED_ROWS, len(self.rows)))))
+            _fill(self.staged, dict(self.rows.popitem() for _ in range(min(_DRAINED_ROWS, len(self.rows)))))
             self.rows = self.rows or {}  # an emptied dict keeps its size
             count -= _DRAINED_ROWS
 
@@ -124,6 +124,7 @@ class ReceivedTables:
                 staged = received.stage(database.disk)
                 received.drain(len(received.rows))
                 replace_rows(database, store, staged)
+                _carry_reviews(staged, store)
             elif writes := _difference(store.rows_at(), received.rows):
                 changes.append((store, writes))
         self._tables, self._draining = {}, []
@@ -156,6 +157,21 @@ def replace_rows(database: "EngineState", store: TableStore, staged: DiskStore) 
     assert isinstance(store, DiskStore)
     store.replace_contents(database.head[0] + 1, staged)
     database.unpruned[store] = None
+
+
+def _fill(staged: DiskStore, rows: dict[Key, Row]) -> None:
+    """Also review the rows (:mod:`exdbsql.engine.ddl.index_problems`), which saves the installation a scan."""
+    staged.fill(rows)
+    for index in staged.functional_indexes:
+        if index.is_constraint and index.has_conflicts(rows.values()):
+            index.warn_of_conflicts()
+
+
+def _carry_reviews(staged: DiskStore, store: TableStore) -> None:
+    warnings = {index.name: index.warnings for index in staged.functional_indexes}
+    for index in store.functional_indexes:
+        index.is_reviewed = index.name in warnings
+        index.warnings.update(warnings.get(index.name, ()))
 
 
 def _decoded(store: TableStore, keys: Any, rows: Any) -> dict[Key, Row]:

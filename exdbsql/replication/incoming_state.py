@@ -4,19 +4,16 @@ A node that prepares each chunk on arrival keeps answering its leader, however l
 acknowledgements also limit the sender to its own speed.
 """
 
-import logging
 from collections.abc import Iterator
 from functools import partial
 from time import monotonic
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.durability.progress import INTERVAL_S
+from exdbsql.engine.durability.progress import INTERVAL_S, log
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
 from exdbsql.replication.stages import Stages
 from exdbsql.schema.base.decimal_context import in_own_context
-
-log = logging.getLogger("exdbsql.cluster")
 
 
 class IncomingState:

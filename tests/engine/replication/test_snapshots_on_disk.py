@@ -10,6 +10,7 @@ import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.key_space import KeySpace
+from exdbsql.engine.mvcc.disk.layouts import Layouts
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication.snapshot_import import SnapshotImport
 from exdbsql.schema.errors import ProtocolError
@@ -18,7 +19,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 SCHEMA = """
 CREATE TABLE small (id integer PRIMARY KEY);
 CREATE TABLE large (id integer PRIMARY KEY, code text UNIQUE, tags integer[], pad text);
-CREATE INDEX ON large (upper(code)) WHERE id > 5;
+CREATE UNIQUE INDEX ON large (upper(code)) WHERE id > 5;
 CREATE INDEX ON large USING gin (tags);
 CREATE TABLE keyless (n numeric) WITH (storage = disk);
 CREATE LOCAL TABLE own (id integer);
@@ -64,9 +65,9 @@ def test_the_largest_table_is_staged_with_its_indexes(nodes):
     for chunk in sender.engine.export_replicated(100):
         snapshot.add(chunk)
     assert not receiver.engine.tables
-    with patch.object(KeySpace, "write", autospec=True, side_effect=KeySpace.write) as write:
+    with patch.object(KeySpace, "write") as write, patch.object(Layouts, "decode_many") as decode:
         snapshot.install()
-    assert not write.called
+    assert not (write.called or decode.called)
     assert (sender.on_disk(), receiver.on_disk()) == ({"keyless"}, {"keyless", "large"})
     assert receiver(DIGESTS).fetchall() == sender(DIGESTS).fetchall()
     receiver.engine.table("large").check()
