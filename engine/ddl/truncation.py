@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.memory import ROW_BYTES
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.foreign_keys import relinked
-from exdbsql.engine.txn.large.spilling import must_spill, spill_table
+from exdbsql.engine.txn.large.spilling import must_spill, review, spill_table
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.engine.txn.state import EngineState
@@ -89,3 +89,4 @@ def delete_each_row(database: EngineState, transaction: Transaction, store: Tabl
     for keys in chain(own, committed):
         give_way()
         transaction.write(store, dict.fromkeys(keys))
+        review(transaction)  # The journal has the keys, and the rows that the transaction had written.

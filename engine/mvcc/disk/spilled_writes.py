@@ -187,7 +187,8 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
 
     def _between(self, index: Index, start: bytes, stop: bytes, reverse: bool, count: int) -> Iterator[Item]:
         space = self.rows if index.is_primary else self.entries(index).space
-        while (batch := space.read(start, stop, reverse, min(count, BATCH_KEYS)))[0]:
+        most = min(BATCH_KEYS, PART_BYTES * self.row_count // (self.size + 1) + 1)
+        while (batch := space.read(start, stop, reverse, min(count, most)))[0]:
             positions, values = batch
             yield from self._decoded(values if index.is_primary else self.rows.get_many(values)).items()
             start, stop = (start, positions[-1]) if reverse else (positions[-1] + b"\0", stop)

@@ -219,6 +219,7 @@ def test_builds_on_disk_end_like_builds_in_memory(make_database, key, definition
             store.adopt_indexes(indexes)
             store.check()
             assert (store.is_on_disk, dict(store.rows_at())) == (writer.store.is_on_disk, expected[0].rows_at())
+        db.disk.close()
 
 
 @pytest.fixture

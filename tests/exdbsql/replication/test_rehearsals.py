@@ -55,10 +55,11 @@ class Gate:
         begin_pass, run_pass = Build.begin_pass, builder.Rehearsal._run_pass
 
         def counting(build, *, follows=True):
-            if build._journal is None and len(build.source._rows) > ROWS // 2:
+            is_first = build._journal is None
+            begin_pass(build, follows=follows)
+            if is_first and build.total > ROWS // 2:
                 self.started += 1
                 self.unrehearsed += not follows
-            begin_pass(build, follows=follows)
 
         def holding(running, kept):
             between_steps = running._between_steps

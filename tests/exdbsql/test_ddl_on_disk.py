@@ -1,13 +1,16 @@
 """DDL on a large table on disk has the results that it has in memory, and keeps no memory for each row."""
 
 import tracemalloc
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 import pytest
 
 import exdbsql
+from exdbsql.engine.ddl import rehearsal
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings
+
+from .real_nodes import nodes
 
 SCHEMA = """
     CREATE TYPE mood AS ENUM ('low', 'high');
@@ -101,6 +104,31 @@ def test_results_are_those_of_a_table_in_memory(monkeypatch, tmp_path, begins):
         assert migrate(sql) == expected
     with connected(monkeypatch, "disk", tmp_path / "db") as sql:
         assert contents(sql) == expected
+
+
+@pytest.mark.parametrize(
+    ("origin", "in_transaction"),
+    [
+        pytest.param(0, False, marks=pytest.mark.slow),
+        *(pytest.param(*one, marks=pytest.mark.soak) for one in ((1, False), (0, True), (1, True))),
+    ],
+)
+def test_nodes_agree_although_only_one_has_the_table_on_disk(monkeypatch, tmp_path, origin, in_transaction):
+    monkeypatch.setattr(rehearsal, "FEW_ROWS", 10)
+    with connected(monkeypatch, "auto") as sql:
+        create(sql, 600)
+        expected = [sqlstate_of(sql, text, False) for text in STATEMENTS], contents(sql)
+    with nodes(tmp_path, (1, 1), is_disk=True) as made, closing(made.connect(origin)) as connection:
+        for node_id, option in enumerate(("disk", "memory")):
+            made.databases[node_id].engine.placement.settings = StorageSettings(option)
+        sql = connection.execute
+        sql("SET synchronous_commit = 'all'")
+        sql("BEGIN" if in_transaction else "SELECT")
+        create(sql, 600)
+        sqlstates = [sqlstate_of(sql, text, in_transaction) for text in STATEMENTS]
+        sql("COMMIT" if in_transaction else "SELECT")
+        assert [made.databases[node_id].engine.tables["t"].is_on_disk for node_id in (0, 1)] == [True, False]
+        assert made.on_all(lambda other: (sqlstates, contents(other.execute))) == {0: expected, 1: expected}
 
 
 @pytest.mark.parametrize("kind", ["", "LOCAL", "DISTRIBUTED", "TEMPORARY"])
