@@ -39,6 +39,7 @@ from exdbsql.engine.ddl.rehearsal import FEW_ROWS, finish_conversion
 from exdbsql.engine.ddl.widening import only_widens
 from exdbsql.engine.mvcc.derived_rows import Rows, derived, omitting
 from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.memory import refuse_growth
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -269,11 +270,17 @@ def write_all_rows(
 
 
 def _is_large(action: Action, transaction: "Transaction", table: AlteredTable) -> bool:
-    """Whether the converted rows of a table must not be kept in memory. Large commits need feature level 3."""
+    """Whether the converted rows of a table must not be kept in memory.
+
+    Raises:
+        OperationalError: 53200, they do not fit, and the database lacks the large commits of feature level 3.
+    """
     if not isinstance(origin := table.origin, DiskStore) or isinstance(table.rows(), dict):
         return False
-    size = max(bytes_in_memory(origin), origin.stored_bytes())
-    return action.has_layouts and size > transaction._database.placement.spill_bytes
+    database, size = transaction._database, max(bytes_in_memory(origin), origin.stored_bytes())
+    if not action.has_layouts and (limit := database.memory_limit) is not None and database.memory_used + size > limit:
+        raise refuse_growth(limit, database.memory_used, size)
+    return action.has_layouts and size > database.placement.spill_bytes
 
 
 def _may_send_values(action: Action, transaction: "Transaction", table: AlteredTable) -> bool:

@@ -118,7 +118,10 @@ def test_nodes_agree_although_only_one_has_the_table_on_disk(monkeypatch, tmp_pa
     with connected(monkeypatch, "auto") as sql:
         create(sql, 600)
         expected = [sqlstate_of(sql, text, False) for text in STATEMENTS], contents(sql)
-    with nodes(tmp_path, (1, 1), is_disk=True) as made, closing(made.connect(origin)) as connection:
+    with (
+        nodes(tmp_path, (1, 1), "CREATE TABLE other (id int)", is_disk=True) as made,
+        closing(made.connect(origin)) as connection,
+    ):
         for node_id, option in enumerate(("disk", "memory")):
             made.databases[node_id].engine.placement.settings = StorageSettings(option)
         sql = connection.execute
@@ -129,6 +132,16 @@ def test_nodes_agree_although_only_one_has_the_table_on_disk(monkeypatch, tmp_pa
         sql("COMMIT" if in_transaction else "SELECT")
         assert [made.databases[node_id].engine.tables["t"].is_on_disk for node_id in (0, 1)] == [True, False]
         assert made.on_all(lambda other: (sqlstates, contents(other.execute))) == {0: expected, 1: expected}
+
+
+def test_a_rewrite_beyond_the_memory_limit_needs_feature_level_3(monkeypatch):
+    with connected(monkeypatch, "disk") as sql:
+        create(sql, 600)
+        engine = sql.__self__._session.engine
+        engine.records_layouts, engine.memory_limit = False, 100_000
+        with pytest.raises(exdbsql.OperationalError) as caught:
+            sql("ALTER TABLE t ALTER few TYPE text")
+        assert caught.value.sqlstate == "53200"
 
 
 @pytest.mark.parametrize("kind", ["", "LOCAL", "DISTRIBUTED", "TEMPORARY"])

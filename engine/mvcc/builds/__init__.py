@@ -1,1 +1,4 @@
-"""The builds of a table in memory, which :mod:`exdbsql.engine.builds` runs. It may import what `mvcc` may import."""
+"""The builds that :mod:`exdbsql.engine.builds` runs: their base classes, and those of a table in memory.
+
+It may import what `mvcc` may import.
+"""
