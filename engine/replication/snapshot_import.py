@@ -144,7 +144,8 @@ def _node_local_writes(database: "EngineState", committed: Iterable[PreparedComm
     for prepared in committed:
         if prepared.is_open:
             for store, writes in node_local_writes(database, prepared):
-                smaller, larger = sorted((by_store.get(store, {}), writes), key=len)  # their keys are disjoint
+                both: list[Any] = [by_store.get(store, {}), writes]
+                smaller, larger = sorted(both, key=len)  # their keys are disjoint
                 by_store[store] = larger.copy()  # a copy of spilled writes stays on disk
                 by_store[store].update(smaller)
             database.close_prepared(prepared)
