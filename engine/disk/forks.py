@@ -18,6 +18,8 @@ from weakref import WeakSet
 import rocksdict
 
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.preemption import unpatched
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 
 _THREADS: Final = Path("/proc/self/task")
@@ -44,9 +46,16 @@ class _Process:
 
     def after_fork(self) -> None:
         self.has_lost_pool = self.has_pool
-        ctypes.pythonapi.Py_IncRef(ctypes.py_object(list(self.handles)))  # outlives the interpreter's cleanup
-        if self.has_lost_pool and hasattr(libc := ctypes.CDLL(None), "on_exit"):
-            libc.on_exit(libc._exit, None)  # runs before the pool's exit handler, which crashes on the missing threads
+        if self.has_lost_pool:
+            unpatched("_thread", "start_new_thread")(_hold, (list(self.handles),))
+            if hasattr(libc := ctypes.CDLL(None), "on_exit"):
+                libc.on_exit(libc._exit, None)  # precedes the pool's exit handler, which crashes on the missing threads
+
+
+def _hold(handles: list[Handle]) -> None:
+    """Never return. Unlike a global, the argument of a waiting thread outlives the interpreter's cleanup."""
+    with (lock := new_lock(is_native=True)):
+        lock.acquire()
 
 
 def _end_pool() -> bool:

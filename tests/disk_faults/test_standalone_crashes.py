@@ -10,6 +10,7 @@ from crash_workload import DICTIONARY, SCHEMA, commit, committed, verified
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.durability.storage import Storage
+from exdbsql.engine.placement import settings
 from exdbsql.schema.types import column_batches
 
 FOLDER = "new/db"
@@ -97,6 +98,13 @@ def test_power_cut(tmp_path, checker):
 @pytest.mark.slow
 def test_power_cut_with_rows_by_column(tmp_path, checker, monkeypatch):
     monkeypatch.setattr(column_batches, "FEWEST_ROWS", 1)
+    checker.check(lifetime(tmp_path / "disk").points)
+    assert checker.states > 100
+
+
+@pytest.mark.soak
+def test_power_cut_with_tables_on_disk(tmp_path, checker, monkeypatch):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", cache=1 << 20))
     checker.check(lifetime(tmp_path / "disk").points)
     assert checker.states > 100
 
