@@ -129,8 +129,9 @@ class Rocks:
         self._database: Any = _call(rocksdict.Rdict, str(folder), options)
         self.is_running = True
         self._delayed_since = 0.0
-        self._writing: Any = rocksdict.WriteOptions()
-        self._writing.disable_wal = self._writing.no_slowdown = True
+        writing: Any = rocksdict.WriteOptions()
+        writing.disable_wal = writing.no_slowdown = True
+        self._writing = writing
 
     def get(self, key: bytes | list[bytes]) -> Any:
         """Return the value of a key or None, or a list of these. Only the read of a list releases the GIL."""

@@ -98,4 +98,5 @@ class Gathering:
 
 def _is_wide(rows: Iterable[Row | None]) -> bool:
     """Whether a whole batch of rows like the first would be too large."""
-    return room_behind(next(iter(rows), None) or (), _DISK_BYTES // BATCH_ROWS) < 0
+    first = next(iter(rows), None)
+    return room_behind(first or (), _DISK_BYTES // BATCH_ROWS) < 0

@@ -47,11 +47,8 @@ class ReplayCost:
             if new is None:
                 continue
             store = database.tables[new.name]
-            if store.is_on_disk:  # the change may have read all rows; the disk counts what it has written
-                cost_s += store.count() * ROW_S
-                continue
             is_kept = old is not None and before.tables[old.name] is store
-            if not (is_kept or store.is_converting):
+            if store.is_on_disk or not (is_kept or store.is_converting):  # a check of rows on disk is slow too
                 cost_s += store.count() * ROW_S
             for index in store.indexes.values():
                 if index.disposal not in self._row_s:

@@ -46,6 +46,7 @@ def stores_by_column(folder, pattern):
 
 
 @pytest.mark.slow
+@pytest.mark.memory_store
 def test_reopening(tmp_path):
     with opened(tmp_path) as (con, storage):
         con.execute("CREATE TYPE mood AS ENUM ('sad', 'happy')")
@@ -70,6 +71,7 @@ def test_reopening(tmp_path):
 
 
 @pytest.mark.parametrize("level", [0, 1, 2])
+@pytest.mark.memory_store
 def test_a_snapshot_has_columns_only_at_level_2(level):
     engine = Engine(exdbsql.load_dictionary("CREATE TABLE t (n integer)"))
     transaction = engine.begin()

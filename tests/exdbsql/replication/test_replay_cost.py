@@ -71,6 +71,7 @@ def test_many_small_changes_count_also_across_restarts(tmp_path, monkeypatch):
     assert 3 <= len(set(numbers)) <= 4
 
 
+@pytest.mark.memory_store
 def test_a_large_database_tolerates_as_much_replay_as_its_loading_takes(tmp_path, monkeypatch):
     monkeypatch.setattr(replay_cost, "ROW_S", 0.01)
     with standalone(tmp_path) as (connection, _):
@@ -123,6 +124,7 @@ def test_a_slow_recovery_logs_its_progress_and_a_quick_one_nothing(tmp_path, mon
 
 
 @pytest.mark.slow
+@pytest.mark.memory_store
 def test_a_node_that_is_killed_after_heavy_ddl_starts_from_a_checkpoint(tmp_path):
     first = loopback.free_ports(2).start
     local_cluster.init(tmp_path, 1, first, first + 1)
