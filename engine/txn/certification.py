@@ -288,6 +288,9 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet, *, ha
         )
         if conflict is not None:
             return conflict
+    is_checked = (
+        not has_ddl and any(table.staged for table in write_set.tables) and _is_undisturbed(database, write_set)
+    )
     for table in write_set.tables:
         store = database.tables_by_id.get(table.table_id)
         if store is None:
@@ -297,14 +300,27 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet, *, ha
         conflict = _write_conflict(database.certification, store, table, write_set.snapshot_position)
         if conflict is not None:
             return conflict
+        if is_checked:
+            continue
         violation = _index_violation(database.certification, store, table, write_set.snapshot_position, has_ddl)
         if violation is not None:
             return violation
-    if database.links:
+    if database.links and not is_checked:
         violated = reference_violation(database.links, resolve(database, write_set), None, write_set.waivers)
         if violated is not None:
             return violated
     return None
+
+
+def _is_undisturbed(database: CertifiedTables, write_set: WriteSet) -> bool:
+    """Whether rules 4 and 5 would read the same definitions and rows as the origin's checks have."""
+    history, links, position = database.certification, database.links, write_set.snapshot_position
+    stores = [store for table in write_set.tables if (store := database.tables_by_id.get(table.table_id)) is not None]
+    parents = [one.parent for store in stores for one in links.outgoing.get(store, ())]
+    children = [one.child for store in stores for one in links.incoming.get(store, ())]
+    return history.summary.defined_at <= position and not any(
+        history.has_changed(store.definition.id, position) for store in (*stores, *parents, *children)
+    )
 
 
 def _write_conflict(

@@ -67,6 +67,7 @@ class HistorySummary:
         horizon: the history has no keys of the entries up to this position.
         closed_at: the end of the last period. A staged commit ends one.
         began_at: the end of the first period. Deletions before it may be unrecorded.
+        defined_at: the position of the last entry with DDL.
         periods: the end and the weight of each kept period.
         ranges: the position, table id and keys of each staged change after the horizon.
         changed_at: by table id, the position of the last change whose keys are unknown.
@@ -77,6 +78,7 @@ class HistorySummary:
     horizon: int = 0
     closed_at: int = 0
     began_at: int = 0
+    defined_at: int = 0
     periods: list[tuple[int, int]] = field(default_factory=list)
     ranges: list[tuple[int, int, KeyRange]] = field(default_factory=list)
     changed_at: dict[int, int] = field(default_factory=dict)
@@ -119,12 +121,13 @@ class HistorySummary:
     @staticmethod
     def from_wire(packed: Any) -> "HistorySummary":
         """Decode the result of `to_wire`. Invalid input raises TypeError or ValueError."""
-        weight, horizon, closed_at, began_at, periods, ranges, changed_at, deleted_at = packed
+        weight, horizon, closed_at, began_at, defined_at, periods, ranges, changed_at, deleted_at = packed
         return HistorySummary(
             int(weight),
             int(horizon),
             int(closed_at),
             int(began_at),
+            int(defined_at),
             _pairs(periods),
             [(int(at), int(table), KeyRange(b"" + low, b"" + high, bool(new))) for at, table, low, high, new in ranges],
             dict(_pairs(changed_at)),

@@ -26,6 +26,8 @@ JOIN: Final = "join"
 _SENT: Final = "staged part"
 _SAVED: Final = "saved stage"
 _NUMBER_BYTES: Final = 4
+_REPLAY_PART_S: Final = 0.02
+"""Recovery from a checkpoint with an open stage decodes all its parts again, so the next checkpoint should come soon."""
 
 
 def staging_command(*fields: object) -> bytes:
@@ -81,6 +83,8 @@ class Stages:
     def take(self, stage_id: bytes, count: int) -> Stage | None:
         """Close a stage, and return it if it has exactly its `count` parts."""
         stage = self.by_id.pop(stage_id, None)
+        if stage is not None and stage.space is not None:
+            self._engine.disk.work_s += len(stage.parts) * _REPLAY_PART_S
         return stage if stage is not None and len(stage.parts) == count == max(stage.parts) + 1 else None
 
     def chunks(self, *, is_local: bool) -> Iterator[bytes]:

@@ -37,6 +37,7 @@ from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.replication.replicated_state import export_replicated
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.ddl_parts import with_parts, without_parts
+from exdbsql.engine.txn.history_summary import TABLE_BYTES
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import commit_ids, early_data, logged_sequences, rehearsals
@@ -129,8 +130,8 @@ class ReplicatedStateMachine:
         if self._kept:
             self._kept.bring_back(index)
         history = self._engine.certification
-        if history.claims.are_required and not command.startswith(STAGING):
-            history.summary.weight += len(command)
+        if history.claims.are_required:  # The history keeps nothing of a part, but it takes a position.
+            history.summary.weight += TABLE_BYTES if command.startswith(STAGING) else len(command)
         try:
             if command.startswith(_TRANSACTION):  # nearly always
                 token = command[1:_HEAD_BYTES]
@@ -219,6 +220,8 @@ class ReplicatedStateMachine:
             if isinstance(parts, Error):
                 return parts
             resolved = with_parts(resolved, parts)
+        if self._engine.certification.claims.are_required:
+            self._engine.certification.summary.defined_at = index
         apply = partial(self._engine.apply_ddl, index, origin.node_id, resolved, rows)
         return self._apply_commit(index, origin, token, apply)
 

@@ -14,6 +14,7 @@ from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.placement import settings
+from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.replication import replicator, stage_sender, staged_rows
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.base.preemption import give_way
@@ -111,6 +112,26 @@ def test_only_real_conflicts_abort_the_commits_in_flight_beside_a_load(made, mon
     updated, inserted, duplicate = map(made.node(1).submit, commands)
     assert (updated, inserted, duplicate.sqlstate) == (None, None, "40001")
     assert count(made) == ROWS
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_before_check", [True, False])
+@pytest.mark.parametrize("rival", ["CREATE UNIQUE INDEX ON child (parent)", "DELETE FROM t"])
+def test_constraints_hold_against_a_commit_that_overtakes(made, monkeypatch, rival, is_before_check):
+    con, other = made.connect(0), made.connect(1)
+    con.execute("INSERT INTO t VALUES (1)")
+    con.execute("CREATE TABLE child (id integer, parent integer REFERENCES t)")
+    database = made.databases[0]
+    transaction = database.engine.begin()  # It takes no locks.
+    spill_table(transaction, child := database.engine.table("child"))
+    transaction.write(child, {key: (key, 1) for key in range(10)})
+    owner, name = (database.engine, "prepare_commit") if is_before_check else (replicator, "staged_command")
+    step = getattr(owner, name)
+    monkeypatch.setattr(owner, name, lambda *given: (other.execute(rival), count(made), step(*given))[-1])
+    with pytest.raises(Error) as caught:
+        database.commit(transaction)
+    assert caught.value.sqlstate == ("23505" if "INDEX" in rival else "23503")
+    assert count(made, "child") == 0
 
 
 def test_a_cancelled_commit_is_discarded(made, monkeypatch):
