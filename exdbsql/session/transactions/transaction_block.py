@@ -23,7 +23,8 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import SERIALIZABLE
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.session.locking.locks import NO_LOCKS, Mark, SessionLocks
+from exdbsql.session.locking.coordination import SessionCoordination
+from exdbsql.session.locking.locks import NO_LOCKS, Mark
 from exdbsql.session.transactions.temporary_tables import TemporaryTables
 from exdbsql.session.transactions.transaction_modes import UNSPECIFIED, TransactionModes
 
@@ -92,7 +93,7 @@ class TransactionBlock:
         ),
     )
 
-    def __init__(self, engine: Engine, settings: Settings, locks: SessionLocks, *, in_cluster: bool) -> None:
+    def __init__(self, engine: Engine, settings: Settings, locks: SessionCoordination, *, in_cluster: bool) -> None:
         self._engine = engine
         self.definitions_changed: Callable[[], None] = lambda: None
         self.dictionary: Callable[[], Dictionary] = lambda: engine.dictionary
