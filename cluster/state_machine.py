@@ -36,6 +36,9 @@ class Part:
 
     __slots__ = ()
 
+    def __repr__(self) -> str:
+        return "Part()"
+
 
 class StateMachine(Protocol):
     """The replicated part of a database, as the log drives it. All calls come from one thread, in log order."""

@@ -97,7 +97,7 @@ def cluster(make_database: Make) -> Cluster:
 def test_a_commit_shows_on_every_node(cluster: Cluster) -> None:
     assert cluster.commit(0, (1, 10, "a")) is None
     for db in cluster.nodes:
-        assert db.begin().rows(db.tables["t"]) == [(1, 10, "a")]
+        assert list(db.begin().rows(db.tables["t"])) == [(1, 10, "a")]
         assert db.applied_position == 1
 
 
@@ -411,6 +411,7 @@ def test_a_local_table_dropped_meanwhile_does_not_change_the_verdict(cluster: Cl
     assert rows_of(cluster.nodes[0], "spread") == [[(1, 100)]]
 
 
+@pytest.mark.memory_store
 def test_the_memory_limit_is_checked_before_the_proposal_and_never_by_the_verdict(make_database: Make) -> None:
     small, large = make_database(DDL, memory_limit=100_000), make_database(DDL)
     rows = {n: (n, n, "x" * 1000) for n in range(200)}
