@@ -132,7 +132,7 @@ class Checkpoints:
         if not disk.is_open or disk.failure is not None or not self._saves_disk():
             return False
         self._schedule.review(is_idle=True)
-        return self._schedule.is_due()
+        return self._schedule.is_due() or self._log.size > max(SMALL_LOG, self._log.checkpoint_size)
 
     def close(self) -> None:
         """End the thread. Write a last checkpoint if it is due, and otherwise discard an unfinished one."""
@@ -155,7 +155,7 @@ class Checkpoints:
                 return
             self._abandon()
             try:
-                self._is_beginning = self._schedule.is_due()
+                self._is_beginning = self._database.disk.is_open and self.is_due
                 self._start(make)
                 if self._is_beginning:  # with few tables in memory, it is valid before the commit returns
                     self._write(BRIEF)

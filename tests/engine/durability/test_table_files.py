@@ -141,8 +141,9 @@ def test_a_logged_commit_that_cannot_be_applied_is_recovered(folder, ddl):
         assert (count(con), con.execute("SELECT n FROM small").fetchall()) == (ROWS - 1, [(1,)])
 
 
-def test_a_large_commit_returns_with_its_checkpoint(folder, monkeypatch):
-    monkeypatch.setattr(disk_schedule, "BUSY_WORK_S", 0.001)
+@pytest.mark.parametrize("limit", ["disk_schedule.BUSY_WORK_S", "checkpoints.SMALL_LOG"])
+def test_a_large_commit_returns_with_its_checkpoint(folder, monkeypatch, limit):
+    monkeypatch.setattr(f"exdbsql.engine.durability.{limit}", 0.001)
     monkeypatch.setattr(ticker, "TICK_S", 1000)
     with opened(folder) as (con, storage):
         con.execute("INSERT INTO item SELECT * FROM item")
