@@ -16,6 +16,7 @@ from contextlib import ExitStack, closing, contextmanager
 import pytest
 
 import exdbsql
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.shortcuts import Shortcuts
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema.base.statements import split_statements
@@ -53,11 +54,8 @@ class Counter:
             yield row
 
 
-@contextmanager
-def counting():
-    """Yield a `Counter` for the statements that are planned and run in the block."""
-    counter = Counter()
-    scan, seek, newest = TableStore.scan, counter.call(TableStore.seek, lambda rows: 0), TableStore.newest
+def _count_methods(patch, counter, kind):
+    scan, seek = kind.scan, counter.call(kind.seek, lambda rows: 0)
 
     def counted_scan(store, snapshot, select, *args):
         return scan(store, snapshot, lambda rows: select(list(counter.each(rows))), *args)
@@ -66,16 +64,25 @@ def counting():
         rows = seek(*args)
         return list(counter.each(rows)) if isinstance(rows, list | tuple) else counter.each(rows)
 
+    for name, size_of in SIZE_OF_RESULT.items():
+        patch.setattr(kind, name, counter.call(getattr(kind, name), size_of))
+    patch.setattr(kind, "scan", counted_scan)
+    patch.setattr(kind, "seek", counted_seek)
+
+
+@contextmanager
+def counting():
+    """Yield a `Counter` for the statements that are planned and run in the block."""
+    counter, newest = Counter(), TableStore.newest
+
     def counted_newest(store):
         return counter.call(newest.__get__(store), SIZE_OF_RESULT["get"])
 
     with pytest.MonkeyPatch.context() as patch:
-        for name, size_of in SIZE_OF_RESULT.items():
-            patch.setattr(TableStore, name, counter.call(getattr(TableStore, name), size_of))
+        for kind in (DiskStore, TableStore):
+            _count_methods(patch, counter, kind)
         for name in ("row_code", "cached_columns", "has_cached_rows"):  # These would bypass the counted calls.
             patch.setattr(TableStore, name, getattr(Shortcuts, name))
-        patch.setattr(TableStore, "scan", counted_scan)
-        patch.setattr(TableStore, "seek", counted_seek)
         patch.setattr(TableStore, "newest", property(counted_newest, newest.__set__))
         yield counter
 

@@ -212,7 +212,7 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         raise NotSupportedError("DECLARE CURSOR WITH HOLD does not support locking clauses")
     shape, first, _, more = session.open_query(statement.query, statement.parameters, scrolls=bool(statement.scroll))
     backward = statement.scroll is not False
-    rows = ResultRows(first or [], more, session.history_bytes if backward else 0)
+    rows = ResultRows(first or [], more, _history_bytes(session, statement) if backward and more else 0)
     if isinstance(more, FilePages):
         rows = ResultRows.complete(more.rows)
     elif statement.scroll and more is not None:
@@ -221,6 +221,15 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         statement.text, shape, rows, backward, statement.hold, block.autocommitting, statement.is_binary
     )
     return Shape("DECLARE CURSOR"), None, 0, None
+
+
+def _history_bytes(session: CommandSession, statement: Declare) -> int | None:
+    """Rows from disk share no values with their table, so a cursor keeps fewer of them."""
+    stores = session.plan(statement.query, statement.parameters).statement.scanned_stores
+    if not any(store.is_on_disk for store in stores):
+        return session.history_bytes
+    most = session.engine.placement.spill_bytes
+    return min(most, session.history_bytes or most)
 
 
 def _known(cursors: dict[str, OpenCursor], name: str) -> OpenCursor:
