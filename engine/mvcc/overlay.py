@@ -49,7 +49,8 @@ class Overlay:
     Attributes:
         store: the table.
         writes: see the module.
-        size: an upper estimate of the bytes of its rows, if the table counts them.
+        size: an estimate of the bytes that were written to it.
+        measured: without a memory limit, the number of keys that `size` covers.
         rewritten: how often what the buffer held was written again or taken back. While that stays, new keys come
             behind the others, and nothing else has changed.
         indexed: the private indexes. While there are none, a caller may assign to `writes` directly.
@@ -57,7 +58,7 @@ class Overlay:
             once `indexed` does. Without it, a transaction that consumes a queue would take quadratic time.
     """
 
-    __slots__ = ("_log", "indexed", "rewritten", "size", "skips", "store", "writes")
+    __slots__ = ("_log", "indexed", "measured", "rewritten", "size", "skips", "store", "writes")
 
     _log: list[Key]
     skips: dict[object, Any]
@@ -65,7 +66,7 @@ class Overlay:
     def __init__(self, store: "TableStore") -> None:
         self.store = store
         self.writes: dict[Key, Row | None] | SpilledWrites = {}
-        self.rewritten = self.size = 0
+        self.rewritten = self.size = self.measured = 0
         self.indexed: dict[Index, OwnIndex] | None = None
 
     @property
@@ -108,6 +109,7 @@ class Overlay:
         else:
             self.writes.discard(added)
         self.writes.update(previous)
+        self.measured = min(self.measured, len(self.writes))
 
     def _entries(self, index: Index, in_order: bool) -> Any:
         """Return the entries of the private index, after applying the writes that were logged since the last call."""

@@ -76,7 +76,10 @@ class Reads(View):
     def get_each(self, store: TableStore, keys: Collection[Key]) -> list[Row | None]:
         """The row of each key, or None; in the order of the keys, which may repeat."""
         rows = store.get_many(keys, self.snapshot)
-        return list(map(self.by_table[store].writes.get, keys, rows)) if store in self.by_table else rows
+        if store not in self.by_table:
+            return rows
+        writes = self.by_table[store].writes
+        return list(map((writes if isinstance(writes, dict) else writes.held(keys)).get, keys, rows))
 
     def rows(self, store: TableStore) -> Collection[Row]:
         """All rows, in no particular order. Those of a table on disk are read on demand."""

@@ -189,12 +189,12 @@ class Transaction(Reads):
         overlay.put_many(rows)
         if store.size_of is not None:
             size = store.size_of_rows([*filter(None, rows.values())])
-        elif len(overlay.writes) > spilling.UNMEASURED_ROWS and self._database.placement.allows_disk(store.definition):
-            size = spilling.sampled_size([*filter(None, rows.values())], spilling.measure_of(store))
+            if store.is_on_disk:
+                size = max(size, spilling.replaced_bytes(store, len(rows)))
+        elif len(overlay.writes) > overlay.measured + spilling.UNMEASURED_ROWS:
+            size = spilling.unmeasured_bytes(self._database, overlay, rows)
         else:
             return
-        if store.is_on_disk:
-            size = max(size, spilling.replaced_bytes(store, len(rows)))
         overlay.size += size
         self.bytes_bound += size
         if self.bytes_bound > self.review_offset + self._database.placement.spill_bytes:

@@ -84,12 +84,16 @@ def reads_after_writes(bound: BoundStatement) -> bool:
     return False
 
 
-def inserts_in_batches(bound: BoundStatement) -> bool:
+def inserts_in_batches(bound: BoundStatement, *, is_observed: bool) -> bool:
     """Whether a statement only inserts many rows, and needs none of them again."""
     change = bound.change
     if not isinstance(change, Insert) or len(bound.changes) > 1:
         return False
-    return not (change.conflict or change.returning or change.row.is_view or has_one_row(change.source))
+    if change.conflict or change.returning or change.row.is_view or has_one_row(change.source):
+        return False
+    if bound.is_batch:  # Otherwise COPY runs the statement once for each batch.
+        return is_observed or references_itself(change.row.table)
+    return not isinstance(change.source, Values)
 
 
 def references_itself(table: Table) -> bool:

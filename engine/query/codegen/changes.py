@@ -52,7 +52,7 @@ class StatementCompiler:
         changes = bound.changes
         self.is_observed = steps.is_observed(bound, module.database)
         self.has_state = self.is_observed or len(changes) > 1 or steps.queues_events(changes[0], module.database)
-        self.in_batches = steps.inserts_in_batches(bound)
+        self.in_batches = steps.inserts_in_batches(bound, is_observed=self.is_observed)
         self.has_state |= self.in_batches and steps.references_itself(changes[0].row.table)
 
     def compile(self) -> str:

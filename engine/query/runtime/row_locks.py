@@ -118,7 +118,8 @@ class QueryLocks:
         """Whether this transaction has changed a row since the query began. PostgreSQL then omits the row."""
         writes = self._txn.by_table[store].writes
         if key in writes:
-            return writes[key] is not self._reader.get(store, key)
+            earlier = self._reader.get(store, key)  # Each read of a spilled row makes a copy.
+            return writes[key] is not earlier if isinstance(writes, dict) else writes[key] != earlier
         return store.get(key, self._snapshot) is None
 
     def _claimed(self, rows: list[Row], table: LockedTable, mode: int) -> list[Row]:

@@ -16,6 +16,7 @@ from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.memory import COLUMN_BYTES, ROW_BYTES, rows_size_function
 from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.model.table import Table
@@ -29,7 +30,7 @@ MOST_KEYS: Final = 20_000
 """The limit of rules 2 and 4."""
 
 UNMEASURED_ROWS: Final = 32
-"""Without a memory limit, the size of so small a buffer is not counted."""
+"""Without a memory limit, a buffer is measured only after it has gained more keys."""
 
 _GRACE: Final = 4
 """Rows for a table that stays in memory may take so many times `spill_bytes`. They would only be read back."""
@@ -61,6 +62,16 @@ def replaced_bytes(store: TableStore, count: int) -> int:
     return count * (
         ROW_BYTES + COLUMN_BYTES * len(store.definition.columns) + store.stored_bytes() // (store.count() or 1)
     )
+
+
+def unmeasured_bytes(database: "EngineState", overlay: Overlay, latest: Writes) -> int:
+    """Estimate what a buffer has gained since the last call, from its latest writes. Return 0 if it cannot spill."""
+    store, count = overlay.store, len(overlay.writes) - overlay.measured
+    overlay.measured += count
+    if not database.placement.allows_disk(store.definition):
+        return 0
+    size = sampled_size([*filter(None, latest.values())], measure_of(store)) * count // len(latest)
+    return max(size, replaced_bytes(store, count))
 
 
 def must_spill(database: "EngineState", table: Table, size: int) -> bool:

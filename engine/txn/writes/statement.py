@@ -172,7 +172,8 @@ class Statement:
         if store not in txn.by_table or key not in txn.by_table[store].writes:
             if current != old:
                 raise constraints.write_conflict(store, key, None)
-        elif store.key_of is not None or current != old:  # A scan copies the rows of a table without a key.
+        # Reads copy spilled rows, and those of a table without a key.
+        elif current != old or not (store.key_of is None or txn.by_table[store].is_spilled):
             raise OperationalError(
                 f"tuple to be {verb} was already modified by an operation triggered by the current command",
                 sqlstate="27000",

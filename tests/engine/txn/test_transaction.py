@@ -83,7 +83,8 @@ def test_a_snapshot_stays_as_it_was(db: Database, write: Callable[..., None]) ->
     write(db, "t", (2, "new", 21), (5, "b", 50), delete=(1,))
     assert sorted(before.rows(t)) == [(1, "a", 10), (2, "b", 20), (3, "b", None)]
     assert before.get(t, 1) == (1, "a", 10)
-    assert before.seek(t.indexes["t_name"], "b") == [(3, "b", None), (2, "b", 20)]
+    found = [(3, "b", None), (2, "b", 20)]
+    assert before.seek(t.indexes["t_name"], "b") == (sorted(found) if t.is_on_disk else found)
     assert before.seek(t.indexes["t_code_key"], 50) == []
     assert [row[0] for row in before.range(t)] == [1, 2, 3]
     assert [row[2] for row in before.range(t.indexes["t_code_key"], 0, 30)] == [10, 20]
@@ -234,7 +235,7 @@ def test_tables_without_a_key_have_hidden_row_ids(db: Database) -> None:
     assert len(set(keys)) == 3
     writing(txn).delete(log, keys[0])
     txn.commit()
-    assert db.begin().rows(log) == [("same",), ("same",)]
+    assert list(db.begin().rows(log)) == [("same",), ("same",)]
 
 
 def test_what_came_and_went_leaves_no_trace(db: Database) -> None:

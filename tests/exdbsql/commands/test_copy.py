@@ -312,6 +312,7 @@ def test_a_table_with_a_dot_in_its_name(connect: Connect) -> None:
         con.execute("TRUNCATE a.t")
 
 
+@pytest.mark.memory_store
 def test_the_memory_limit_stops_a_stream() -> None:
     with Database("small", Engine(exdbsql.load_dictionary(""), memory_limit=1_000_000)) as db:
         con = db.connect()

@@ -1,5 +1,6 @@
 """Loads that spill: their memory, their conflicts, and their commit across checkpoints, kills and interrupts."""
 
+import gc
 import shutil
 import tracemalloc
 from contextlib import ExitStack
@@ -93,9 +94,12 @@ def create_as(connection, first, last):
 def test_memory_does_not_grow_with_the_rows(con, monkeypatch, setup, begin, load):
     monkeypatch.setattr(spilling, "MOST_KEYS", 100)
     monkeypatch.setattr(spilled_writes, "_PART_ROWS", 200)
+    monkeypatch.setattr("exdbsql.engine.mvcc.disk.key_sample._MOST_KEYS", 64)
+    monkeypatch.setattr("exdbsql.engine.durability.checkpoints.Checkpoints.is_due", False)
     run(con, setup)
     peaks = []
     for first, last in ((1, 1100), (1101, 2600), (2601, 7100)):
+        gc.collect()
         tracemalloc.start()
         try:
             run(con, begin)

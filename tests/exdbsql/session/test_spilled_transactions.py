@@ -23,6 +23,8 @@ SCHEMA = [
     "CREATE TABLE audit (k int, f float8)",
     """CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql
     AS 'BEGIN INSERT INTO audit VALUES (NEW.k, ''NaN''); RETURN NEW; END'""",
+    "CREATE FUNCTION keep() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'",
+    "CREATE TRIGGER keep BEFORE UPDATE OF n ON p FOR EACH ROW EXECUTE FUNCTION keep()",
     "CREATE TRIGGER note AFTER INSERT ON c FOR EACH ROW WHEN (NEW.p % 2 = 0) EXECUTE FUNCTION note()",
 ]
 SERIES = "FROM generate_series({k}, {k} + {n}) g"
@@ -54,6 +56,7 @@ STATEMENTS = [
     "SELECT id FROM p WHERE id < {k} ORDER BY id DESC LIMIT {n}",
     "SELECT a, n FROM p WHERE a <= {a} ORDER BY a DESC, n LIMIT {n}",
     "SELECT n FROM p WHERE a = {a} ORDER BY n DESC LIMIT 3",
+    "SELECT id FROM p WHERE id > {k} ORDER BY id LIMIT {n} FOR UPDATE",
     "SELECT count(*), min(u), max(a) FROM p",
     "SELECT c.* FROM c JOIN p ON id = p WHERE p BETWEEN {k} AND {k} + 50 ORDER BY 1, 2",
 ]

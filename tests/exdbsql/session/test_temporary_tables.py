@@ -57,6 +57,7 @@ def test_one_text_means_what_the_session_sees(connect: Connect, query: Query) ->
     assert query(con, text, (1,)) == query(other, text, (1,)) == [("permanent!",)]
 
 
+@pytest.mark.memory_store
 def test_the_memory_comes_back(query: Query) -> None:
     with Database("sized", Engine(exdbsql.load_dictionary(""), memory_limit=10_000_000, debug=True)) as database:
         engine = database.engine
