@@ -35,8 +35,6 @@ class LockCompiler:
         self.rows = rows
         self._traced: dict[int, dict[int, Plan]] = {}
         """For the nodes between a lock and its tables, by identity: their inputs that can change, by relation."""
-        self._locked_alone: set[int] = set()
-        """The relations that are the only table of their lock. A recheck then means that their row has changed."""
 
     def is_traced(self, plan: Plan) -> bool:
         """Whether the rows of a node end with a trace."""
@@ -46,8 +44,6 @@ class LockCompiler:
         """Source of the rows of a Limit with locks: an iterator if it is pipelined, or else a list."""
         module = self.module
         tables = [LockedTable(one, module.database.table(one.table), self._path(plan, one.rel)) for one in plan.locks]
-        if len(plan.locks) == 1:
-            self._locked_alone.add(plan.locks[0].rel)
         stop = frame.assign("stop", stop)
         source = self._candidates(plan, tables, stop, frame)
         if plan is module.pipelined.fetched:
@@ -99,7 +95,7 @@ class LockCompiler:
             else:
                 body.add(f"{row} = {module.bind('recomputed', recomputed)}({row}, newer)")
                 body.lines += [f"if {row} is None:", "    return None"]
-        test = recheck(streams, plan.child, body, self._locked_alone & self._traced[id(plan)].keys())
+        test = recheck(streams, plan.child, body, {rel: f"{rel} in newer" for rel in self._traced[id(plan)]})
         outputs = "".join(f"{streams.expressions(frame).value(expr)}, " for expr in plan.exprs)
         traced = f"({outputs}({inputs}, {name}),)"
         frame.define(name, ["newer", inputs], body, f"{traced} if {test} else None")

@@ -6,33 +6,40 @@ statement's snapshot, and share their results with the main evaluation.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
 from exdbsql.engine.query.codegen.module import Frame, indented
 from exdbsql.engine.query.codegen.streams import StreamCompiler
-from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, ProjectSet, Scan, rewrite, used_rels
 from exdbsql.engine.query.library.row_versions import NEWER_VERSION
 from exdbsql.engine.query.rules.joins.join_keys import keys_as_conditions
 from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 
-def recheck(streams: StreamCompiler, plan: Plan, frame: Frame, changed: Collection[int]) -> str:
+def recheck(streams: StreamCompiler, plan: Plan, frame: Frame, changed: Mapping[int, str]) -> str:
     """Source of the test that the rows in `frame.env` still belong to a stream, which is already compiled.
 
     `frame` is the body of a function. The lines added to it set the nullable side of a failed outer join to NULLs.
     Lines may also be added to the module's root, so the function must be defined afterwards.
-    `changed` has the relations whose row is certain to be a newer version.
+    `changed` has, by relation, source of the test that its row is a newer version.
     """
-    return _tested(streams, rewrite(plan, partial(_newer_ctid, changed)), frame, "True")
+    return _tested(streams, rewrite(plan, partial(_newer_ctid, changed, frame)), frame, "True")
 
 
-def _newer_ctid(changed: Collection[int], expr: Expr) -> Expr | None:
+def _newer_ctid(changed: Mapping[int, str], frame: Frame, expr: Expr) -> Expr | None:
     """In PostgreSQL, a newer version has another ``ctid``. Job queues rely on that to claim a row only once."""
-    if isinstance(expr, Call) and "row_identifier" in dict(expr.names) and used_rels(expr).intersection(changed):
-        return replace(expr, template=f"({expr.template} + {NEWER_VERSION})")
+    if not (isinstance(expr, Call) and "row_identifier" in dict(expr.names)):
+        return None
+    for rel in used_rels(expr).intersection(changed):
+        # A subquery receives only rows, so the flag is the row of a relation with an unused number.
+        if -rel not in frame.env:
+            frame.env[-rel] = frame.assign("is_newer", f"({changed[rel]},)")
+        flag = Column(BOOLEAN, False, -rel, 0, "is_newer")
+        return Call(expr.type, expr.nullable, expr.name, f"({{0}} + {{1}} * {NEWER_VERSION})", (expr, flag))
     return None
 
 

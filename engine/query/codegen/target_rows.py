@@ -100,7 +100,7 @@ class TargetRows:
         keeps_source = isinstance(self._change, Merge) and not all(when.matched for when in self._change.whens)
         if_deleted = f"{target} = {module.bind('NULLS', (None,) * scan.width)}" if keeps_source else "return None"
         body.lines += ["if row is None:", f"    {if_deleted}", "else:", f"    {target} = row{' + (key,)' * scan.keyed}"]
-        test = recheck(self._streams, self._change.source, body, [scan.rel])
+        test = recheck(self._streams, self._change.source, body, {scan.rel: "True"})
         if is_merge:
             body.add(f"action = {self._choice} if {test} else None")
             test = "action is not None"
