@@ -73,6 +73,11 @@ def truncate_name(name: str) -> str:
     return name if len(encoded) <= MAX_NAME_BYTES else encoded[:MAX_NAME_BYTES].decode("utf-8", "ignore")
 
 
+def array_type_name(element: str) -> str:
+    """The ``pg_type.typname`` of the array of a type, given the type's unqualified name."""
+    return truncate_name(f"_{element}")
+
+
 def name_of_token(name: str) -> str:
     """Like `truncate_name`, for the lexer."""
     return name if len(name) <= MAX_NAME_BYTES and name.isascii() else truncate_token(name)

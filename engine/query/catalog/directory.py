@@ -12,6 +12,7 @@ from enum import Enum
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids
+from exdbsql.schema.base.identifiers import array_type_name
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.model.dictionary import Dictionary
@@ -54,7 +55,7 @@ def _keys(part: str, name: Any, value: Any) -> Iterator[object]:
         if is_temporary_name(name):
             yield Trait.TEMPORARY
     if part in ("tables", "views"):
-        yield from (f"_{bare_name(name)}", *oids.row_type_oids(name))
+        yield from (array_type_name(bare_name(name)), *oids.row_type_oids(name))
         if value.query is not None:
             yield oids.oid_of("rule", name)
             if ICU_SUFFIX in value.query:
@@ -68,7 +69,7 @@ def _keys(part: str, name: Any, value: Any) -> Iterator[object]:
             if any(column.operator_class for column in value.columns):
                 yield Trait.CLASSED
         case "types":
-            yield from (f"_{bare_name(name)}", *oids.user_type_oids(name))
+            yield from (array_type_name(bare_name(name)), *oids.user_type_oids(name))
             for check in value.checks if isinstance(value, Domain) else ():
                 yield from (bare_name(check.name), oids.constraint_oid(name, check.name))
         case "routines":

@@ -8,6 +8,7 @@ from exdbsql.engine.query.catalog.relations import is_required
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.engine.query.catalog.standard_routines import yes
 from exdbsql.engine.query.functions.registry import folder_of
+from exdbsql.schema.base.identifiers import array_type_name
 from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.model.access import PUBLIC, ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
@@ -51,7 +52,8 @@ def _type_details(source: CatalogSource, t: SqlType, collation: str | None) -> t
     digits = None
     if t.definition is not None and t.definition.layout[0] in "DT":
         digits = 0 if t.name == "date" else 6 if t.precision is None else t.precision
-    return octets, radix, digits, t.fields and t.fields.upper(), collation, database, schema, "_" * t.is_array + name
+    name = array_type_name(name) if t.is_array else name
+    return octets, radix, digits, t.fields and t.fields.upper(), collation, database, schema, name
 
 
 def _rare_details(source: CatalogSource, collation: str | None) -> tuple[Any, ...]:

@@ -21,8 +21,8 @@ from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.base.identifiers import array_type_name, quote_name
+from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.references import is_oid_text
 from exdbsql.schema.model.search_path import missing_schema, split_identifiers
@@ -76,7 +76,8 @@ class Lookups:
         if text.strip().lower() == "char":  # Without quotes, this keyword means character(1).
             return None
         known = self._source.dictionary
-        for own, is_array in ((name, False), (name[1:], True))[: 1 + name.startswith("_")]:
+        elements = (name[1:], *map(bare_name, self._source.owners(name))) if name.startswith("_") else ()
+        for own, is_array in ((name, False), *((one, True) for one in elements if array_type_name(one) == name)):
             pair = None
             is_registered = schema in ([], ["pg_catalog"])
             if unreserved_folder(own):

@@ -10,6 +10,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.catalog.source import CatalogSource, SystemView
 from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.sqlstate import CARDINALITY_VIOLATION
 from exdbsql.schema.values.array import Array
 
 _Rows = list[tuple[Any, ...]]
@@ -130,6 +132,15 @@ class CatalogReader:
         """At least the rows that differ from a value. Only the constraints of domains have a ``contypid``."""
         if value == 0 and self._names[column] == "contypid":
             return self._current(transaction, self._rows(_of_type_kind(self._source, "d")))
+        return self(transaction)
+
+    def tentatively(self, transaction: Any, lookup: Callable[[], _Rows]) -> _Rows:
+        """The rows of a lookup, or all rows if a subquery in its key returns several."""
+        try:
+            return lookup()
+        except ProgrammingError as error:
+            if error.sqlstate != CARDINALITY_VIOLATION:
+                raise
         return self(transaction)
 
     def _rows(self, source: CatalogSource) -> _Rows:

@@ -8,6 +8,7 @@ from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.definitions import column_expression
 from exdbsql.engine.query.catalog.directory import Trait
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, row
+from exdbsql.schema.base.identifiers import array_type_name
 from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.access import ObjectKey
@@ -31,7 +32,7 @@ def _with_array(t: TypeDefinition, **more: Any) -> list[dict[str, Any]]:
         **{column: t.io_function(suffix) for column, suffix in _IO_COLUMNS.items()},
     ) | more  # fmt: skip
     differences = row(
-        oid=t.array_oid, typname=f"_{t.short_name}", typlen=-1, typbyval=False, typtype="b", typcategory="A",
+        oid=t.array_oid, typname=array_type_name(t.short_name), typlen=-1, typbyval=False, typtype="b", typcategory="A",
         typispreferred=False, typrelid=0, typsubscript="array_subscript_handler", typelem=t.oid, typarray=0,
         typalign="d" if align == "d" else "i", typstorage="x", typacl=None,
         **{column: f"array_{suffix}" for column, suffix in _IO_COLUMNS.items()},

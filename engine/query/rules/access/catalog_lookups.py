@@ -19,6 +19,7 @@ from exdbsql.engine.query.ir.expressions import (
     InArray,
     InList,
     InSubquery,
+    RowSubquery,
     ScalarSubquery,
     conjuncts,
 )
@@ -57,6 +58,12 @@ class _Lookup(NamedTuple):
     method: str
     column: int
     values: tuple[Expr, ...]
+
+    @property
+    def is_tentative(self) -> bool:
+        """Whether a value has a subquery that fails for several rows. Only the condition may raise that error."""
+        parts = walk(self.values)
+        return any(isinstance(one, RowSubquery) or (isinstance(one, ScalarSubquery) and not one.whole) for one in parts)
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:
@@ -137,7 +144,9 @@ def _arranged(tree: Plan) -> Plan:
         plan = chosen.plan
         if (lookup := _best_lookup(plan, due, joined)) is not None:
             plan = _looked_up(plan, lookup)
-            due = [one for one in due if one is not lookup.condition or lookup.method not in _EXACT]
+            if lookup.method in _EXACT:
+                due = [one for one in due if one is not lookup.condition]
+                due += [lookup.condition] if lookup.is_tentative else []
         plan = _filtered(plan, [one for one in due if not used_rels(one) & joined])
         chain = plan if chain is None else Join("inner", chain, plan, tuple(c for c in due if used_rels(c) & joined))
     assert chain is not None
@@ -232,4 +241,6 @@ def _looked_up(scan: Plan, lookup: _Lookup) -> Plan:
     assert isinstance(call, Call)
     slots = ", ".join(f"{{{at}}}" for at in range(len(lookup.values)))
     template = f"system_rows.{lookup.method}(txn, {lookup.column}, {slots})"
+    if lookup.is_tentative:
+        template = f"system_rows.tentatively(txn, lambda: {template})"
     return replace(scan, calls=(replace(call, template=template, args=lookup.values, strict=False),))
