@@ -53,14 +53,16 @@ _SLOTS: Final = {
     "count": _Slot("0", "{0} += 1", "{0} += len({1})"),
     "total": _Slot("0", "{0} += {1}", "{0} += sum({1})"),
     "float": _Slot(
-        "0.0", "{0} = {0} + {1} if {isfinite}({0} + {1}) else sum_float(({1},), {0})", "{0} = sum_float({1}, {0})"
+        "-0.0", "{0} = {0} + {1} if {isfinite}({0} + {1}) else sum_float(({1},), {0})", "{0} = sum_float({1}, {0})"
     ),
-    "min": _Slot(
-        "None", "if {0} is None or {1} < {0}: {0} = {1}", "{0} = min({1} if {0} is None else ({0}, min({1})))"
-    ),
-    "max": _Slot(
-        "None", "if {0} is None or {1} > {0}: {0} = {1}", "{0} = max({1} if {0} is None else ({0}, max({1})))"
-    ),
+    **{
+        name: _Slot(
+            "None",
+            f"if {{0}} is None or not {{0}} {beats} {{1}}: {{0}} = {{1}}",
+            f"{{0}} = {name}(reversed({{1}}) if {{0}} is None else ({name}(reversed({{1}})), {{0}}))",
+        )
+        for name, beats in (("min", "<"), ("max", ">"))
+    },
     "set": _Slot("set()", "{0}.add({1})", "{0}.update({1})"),
     **dict.fromkeys(_STATES, _Slot("{state}()", _APPEND, "{0}.add({1})")),
 }
@@ -71,7 +73,7 @@ _RESULTS: Final = {
     "sum_numeric({0})": ("(exact_sum({0}) if {1} else None)", "total", "any"),
     "avg_numeric({0})": ("(numeric_divide(exact_sum({0}), {1}) if {1} else None)", "total", "count"),
     "sum_float({0})": ("({0} if {1} else None)", "float", "any"),
-    "avg_float({0})": ("({0} / {1} if {1} else None)", "float", "count"),
+    "avg_float({0})": ("(({0} or 0.0) / {1} if {1} else None)", "float", "count"),
     "min_value({0})": ("{0}", "min"),
     "max_value({0})": ("{0}", "max"),
     "bool_and({0})": ("{0}", "min"),

@@ -1,4 +1,10 @@
-"""Aggregates over lists of values that are not NULL; an empty list gives NULL, except for counts."""
+"""Aggregates over lists of values that are not NULL; an empty list gives NULL, except for counts.
+
+These rules of PostgreSQL also hold for running and window aggregates:
+
+1. min and max keep an earlier value only if it is strictly better. Of 1.0 and 1.00, they return the last.
+2. A sum of floats starts at -0, which changes no value. An average starts at 0.
+"""
 
 import math
 from collections import defaultdict, deque
@@ -74,7 +80,7 @@ def _exact_sum(values: Sequence[int | Decimal]) -> Decimal:
         return exact_sum(sum(values, _ZERO))
 
 
-def sum_float(values: Sequence[float], start: float = 0.0) -> float | None:
+def sum_float(values: Sequence[float], start: float = -0.0) -> float | None:
     """Sum of floats, added to `start`."""
     if not values:
         return None
@@ -89,7 +95,7 @@ def avg_numeric(values: Sequence[int | Decimal]) -> Decimal | None:
 
 def avg_float(values: Sequence[float]) -> float | None:
     """Mean of floats."""
-    total = sum_float(values)
+    total = sum_float(values, 0.0)
     return None if total is None else total / len(values)
 
 
@@ -119,14 +125,14 @@ def min_value(values: Sequence[Any]) -> Any:
     """The smallest."""
     if has_nan(values):
         values = [v for v in values if v == v] or values[:1]  # noqa: PLR0124  numbers, if there are any
-    return min(values) if values else None
+    return min(reversed(values)) if values else None
 
 
 def max_value(values: Sequence[Any]) -> Any:
     """The largest."""
     if has_nan(values):
         return next(v for v in values if v != v)  # noqa: PLR0124  NaN alone
-    return max(values) if values else None
+    return max(reversed(values)) if values else None
 
 
 def bool_and(values: Sequence[bool]) -> bool | None:

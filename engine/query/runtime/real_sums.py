@@ -12,7 +12,7 @@ def sum_real(values: Sequence[float]) -> float | None:
     """Sum of reals."""
     if not values:
         return None
-    total = array("f", [0.0])
+    total = array("f", [-0.0])
     for value in yielding(values):
         total[0] += value
     return total[0] if isfinite(total[0]) else check_float(total[0], *values)

@@ -5,6 +5,7 @@ full. Values are added in their order, so the rounding does not depend on the ba
 """
 
 import operator
+from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Sequence
 from decimal import Decimal, localcontext
@@ -22,7 +23,7 @@ from exdbsql.schema.values.special_numbers import ordered_float
 PENDING_VALUES: Final = 256
 
 
-class RunningState(list[Any]):
+class RunningState(list[Any], ABC):
     """The pending values, and the number and sum of the added ones."""
 
     _added = 0
@@ -36,8 +37,9 @@ class RunningState(list[Any]):
             self._added += len(self)
             self.clear()
 
+    @abstractmethod
     def _add_pending(self) -> None:
-        raise NotImplementedError
+        """Add the pending values to the sums."""
 
     def total(self) -> Any:
         """The sum, or None without values."""
@@ -53,7 +55,7 @@ class RunningState(list[Any]):
 class RealSum(RunningState):
     """A sum in single precision."""
 
-    _total: Any = 0.0
+    _total: Any = -0.0
 
     def _add_pending(self) -> None:
         self._total = sum_real([self._total, *self])

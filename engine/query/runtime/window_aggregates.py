@@ -30,10 +30,12 @@ from exdbsql.engine.query.runtime.window_ranges import (
     SKIPPED,
     all_finite,
     counts_of,
+    larger,
     of_list,
     prefix_sums,
     slices,
     sliding_extremes,
+    smaller,
 )
 from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.values.special_numbers import ordered_float
@@ -127,7 +129,7 @@ def _running_numerics(mine: Sequence[Any]) -> list[Any]:
 
 
 def _running_means(mine: Sequence[float]) -> list[Any]:
-    return list(map(truediv, accumulate(yielding(mine)), count(1)))
+    return list(map(truediv, islice(accumulate(yielding(mine), initial=0.0), 1, None), count(1)))
 
 
 def _running_numeric_means(mine: Sequence[Any]) -> list[Any]:
@@ -182,8 +184,8 @@ def sliding(mine: Sequence[Any], start: int, end: int, aggregation: Aggregation)
     return [*map(at, range(first)), *found, *map(at, range(first + inner, size))]
 
 
-def _sliding_sums(shifted: list[Iterator[Any]], width: int) -> list[Any]:
-    return list(map(sum, yielding(zip(*shifted, strict=True))))
+def _sliding_sums(shifted: list[Iterator[Any]], width: int, start: float = 0) -> list[Any]:
+    return list(map(sum, yielding(zip(*shifted, strict=True)), repeat(start)))
 
 
 def _sliding_means(shifted: list[Iterator[Any]], width: int) -> list[Any]:
@@ -191,7 +193,7 @@ def _sliding_means(shifted: list[Iterator[Any]], width: int) -> list[Any]:
 
 
 def _sliding_by(function: Callable[..., Any]) -> Callable[[list[Iterator[Any]], int], list[Any]]:
-    return lambda shifted, width: list(map(function, yielding(zip(*shifted, strict=True))))
+    return lambda shifted, width: list(map(function, yielding(zip(*reversed(shifted), strict=True))))
 
 
 # any frames
@@ -269,8 +271,8 @@ _RUNNING: Final[dict[str, Callable[[Sequence[Any]], list[Any]]]] = {
     "sum_numeric": _running_numerics,
     "avg_float": _running_means,
     "avg_numeric": _running_numeric_means,
-    "min_value": lambda mine: list(accumulate(mine, min)),
-    "max_value": lambda mine: list(accumulate(mine, max)),
+    "min_value": lambda mine: list(accumulate(mine, smaller)),
+    "max_value": lambda mine: list(accumulate(mine, larger)),
     "bool_and": lambda mine: list(accumulate(mine, min)),
     "bool_or": lambda mine: list(accumulate(mine, max)),
     **{
@@ -283,7 +285,7 @@ _RUNNING: Final[dict[str, Callable[[Sequence[Any]], list[Any]]]] = {
 _SLIDING: Final[dict[str, Callable[[list[Iterator[Any]], int], list[Any]]]] = {
     "count": lambda shifted, width: [width for _ in shifted[0]],
     "sum_bigint": lambda shifted, width: _in_range(_sliding_sums(shifted, width)),
-    "sum_float": _sliding_sums,
+    "sum_float": partial(_sliding_sums, start=-0.0),
     "avg_float": _sliding_means,
     "min_value": _sliding_by(min),
     "max_value": _sliding_by(max),

@@ -57,7 +57,7 @@ def sliding_extremes(mine: Sequence[Any], frames: Any, largest: bool) -> list[An
         while taken < high:
             value = mine[taken]
             if value is not None and value is not SKIPPED:
-                while candidates and (mine[candidates[-1]] < value if largest else value < mine[candidates[-1]]):
+                while candidates and not (mine[candidates[-1]] > value if largest else mine[candidates[-1]] < value):
                     candidates.pop()
                 candidates.append(taken)
             taken += 1
@@ -191,13 +191,13 @@ def _spread_reader(root: bool, population: bool, exact: bool) -> Callable[[Seque
 
 
 def smaller(a: Any, b: Any) -> Any:
-    """The smaller value."""
-    return min(a, b)  # the first of equal ones, as min() gives it
+    """The smaller value, or the second of equal ones."""
+    return min(b, a)
 
 
 def larger(a: Any, b: Any) -> Any:
-    """The larger value; the first of equal ones."""
-    return max(a, b)
+    """The larger value, or the second of equal ones."""
+    return max(b, a)
 
 
 OVER_RANGES: Final[dict[str, Callable[[Sequence[Any]], Reader]]] = {
@@ -207,7 +207,7 @@ OVER_RANGES: Final[dict[str, Callable[[Sequence[Any]], Reader]]] = {
     "avg_numeric": _sum_reader("avg_numeric"),
     "sum_real": _tree_reader(add, lambda total, n: sum_real([total])),
     "sum_float": _tree_reader(add, lambda total, n: ordered_float(total)),
-    "avg_float": _tree_reader(add, lambda total, n: ordered_float(total / n)),
+    "avg_float": _tree_reader(add, lambda total, n: ordered_float((total or 0.0) / n)),
     "min_value": _tree_reader(smaller, lambda found, n: found),
     "max_value": _tree_reader(larger, lambda found, n: found),
     "bool_and": _tree_reader(lambda a, b: a and b, lambda found, n: found),

@@ -29,13 +29,25 @@ class _Key(str):
     padded: str
 
 
-def padding_key(value: Any) -> Any:
+class _ExtremeKey(_Key):
+    """A key that beats an equal one. For bpchar alone, PostgreSQL's min and max keep the first of equal values."""
+
+    __slots__ = ()
+    __lt__, __gt__ = str.__le__, str.__ge__
+
+
+def padding_key(value: Any, kind: type[_Key] = _Key) -> Any:
     """The key of a text, or an array with the keys of its elements."""
     if not isinstance(value, str):
         return None if value is None else map_array(value, padding_key)
-    key = _Key(value.rstrip(" "))
+    key = kind(value.rstrip(" "))
     key.padded = value
     return key
+
+
+def extreme_key(value: Any) -> Any:
+    """Like `padding_key`, for the argument of min or max."""
+    return padding_key(value, _ExtremeKey)
 
 
 def padded_value(key: Any) -> Any:
@@ -96,6 +108,8 @@ def _chooses_a_key(call: p.AggregateCall | None) -> bool:
 def _aggregate(call: p.AggregateCall) -> p.AggregateCall:
     if not (_chooses_a_key(call) or (call.distinct and _is_mixed(call.args[0].type))):
         return call
+    if _chooses_a_key(call) and call.name in ("min", "max"):
+        return replace(call, args=(_call(extreme_key, call.args[0]),))
     keyed = replace(call, args=(_key(call.args[0]), *call.args[1:]))
     if _chooses_a_key(call) or call.name == "count":
         return keyed
