@@ -21,7 +21,9 @@ from exdbsql.engine.txn.catalogs import (
     PrivateCatalog,
     no_temporary_tables,
 )
+from exdbsql.schema.base.persistent_map import EMPTY_MAP
 from exdbsql.schema.base.stored_names import bare_name, is_temporary_name, temporary_name
+from exdbsql.schema.changes.table_changes import dependent_views
 from exdbsql.schema.changes.temporary_objects import (
     merged_dictionary,
     with_borrowed,
@@ -29,9 +31,11 @@ from exdbsql.schema.changes.temporary_objects import (
     with_defaults_of,
     without_borrowed,
 )
+from exdbsql.schema.changes.temporary_views import PermanentDefinitions, affected_views, without_views
 from exdbsql.schema.changes.type_rules import dependents_of
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
@@ -70,11 +74,13 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.stored_calls import calls_in
-from exdbsql.schema.model.table import OnCommit
+from exdbsql.schema.model.table import OnCommit, View
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
+
+_AdaptsViews = AlterTable | AlterType | DropType | DropExtension
 
 
 def for_temporary(statement: DdlStatement, below: Dictionary) -> DdlStatement | None:
@@ -130,7 +136,7 @@ def split_drop(statement: DdlStatement) -> list[Drop]:
     return [replace(statement, names=own), replace(statement, names=others)] if own and others else []
 
 
-def changes_used_type(statement: DdlStatement, temporary: PrivateCatalog | None) -> bool:
+def _changes_used_type(statement: DdlStatement, own: Dictionary) -> bool:
     """Whether a statement drops or alters a type, routine or extension that a temporary object uses. It applies to both then."""
     names: tuple[str, ...]
     match statement:
@@ -140,14 +146,14 @@ def changes_used_type(statement: DdlStatement, temporary: PrivateCatalog | None)
             names = (statement.name,)
         case AlterDomain():
             names = (statement.old.name,)
-        case DropRoutine() | AlterRoutine() if temporary is not None:
+        case DropRoutine() | AlterRoutine():
             targets = statement.names if isinstance(statement, DropRoutine) else (statement.target,)
-            return bool(temporary.dictionary.dependents(*(("routine", one.name) for one in targets)))
-        case DropExtension() if temporary is not None:
-            return bool(temporary.dictionary.dependents(*(("extension", bare_name(one)) for one in statement.names)))
+            return bool(own.dependents(*(("routine", one.name) for one in targets)))
+        case DropExtension():
+            return bool(own.dependents(*(("extension", bare_name(one)) for one in statement.names)))
         case _:
             return False
-    return temporary is not None and any(dependents_of(name, temporary.dictionary) for name in names)
+    return any(dependents_of(name, own) for name in names)
 
 
 def _check_parents(statement: CreateTable, below: Dictionary) -> None:
@@ -162,8 +168,29 @@ def _check_parents(statement: CreateTable, below: Dictionary) -> None:
         )
 
 
+def after_permanent_ddl(
+    transaction: "Transaction",
+    temporary: PrivateCatalog,
+    statement: DdlStatement,
+    before: PrivateCatalog,
+    after: PrivateCatalog,
+) -> PrivateCatalog:
+    """The temporary objects after their session's statement about permanent ones. It fails if they prevent it."""
+    current = temporary.over(before)
+    if _changes_used_type(statement, replace(current.dictionary, views=EMPTY_MAP)):
+        current = _executed(transaction, current, replace(statement, role=SUPERUSER), before.dictionary)
+    elif affected_views(current.dictionary, before.dictionary, after.dictionary):
+        views = merged_dictionary(before.dictionary, current.dictionary).with_ddl(statement).views
+        own = without_views(current.dictionary, (name for name in current.dictionary.views if name not in views))
+        own = own.changed(views={name: views[name] for name in own.views})
+        current = replace(current, base=own, dictionary=own)
+    else:
+        return temporary
+    return replace(current, permanent=PermanentDefinitions(after.dictionary, after.base))
+
+
 def execute_temporary(
-    transaction: "Transaction", temporary: PrivateCatalog | None, statement: DdlStatement, below: Dictionary
+    transaction: "Transaction", temporary: PrivateCatalog | None, statement: DdlStatement
 ) -> PrivateCatalog:
     """The temporary tables after a statement that is about them.
 
@@ -171,21 +198,36 @@ def execute_temporary(
         ProgrammingError: it does not fit them.
         IntegrityError: rows do not fit.
     """
-    before = temporary or no_temporary_tables()
+    before = (temporary or no_temporary_tables()).over(transaction.catalog or transaction._database)
+    assert before.permanent is not None
+    return _executed(transaction, before, statement, before.permanent.seen)
+
+
+def _executed(
+    transaction: "Transaction", before: PrivateCatalog, statement: DdlStatement, below: Dictionary
+) -> PrivateCatalog:
     own = replace(before.dictionary, access=with_current_roles(before.dictionary.access, below.access))
     before, below = replace(before, dictionary=own), with_defaults_of(below, transaction.given_values.path.database)
     if isinstance(statement, CreateView | CreateRoutine | CommentOnRoutine | TriggerStatement | AccessChange):
         return _beside_permanent(before, statement, below)
-    if isinstance(statement, DropRoutine | AlterRoutine):  # The routine may be a permanent one.
-        merged_dictionary(below, own).with_ddl(statement)
-    if isinstance(statement, DropExtension):  # A view binds only beside the permanent relations that it reads.
-        kept, own = merged_dictionary(below, before.dictionary).with_ddl(statement), before.dictionary
-        own = own.changed(views=own.views.without(name for name in own.views if name not in kept.views))
-        before = replace(before, base=own, dictionary=own)
-    dictionary = with_borrowed(before.dictionary, below, statement)
+    if isinstance(statement, AlterView | AlterTable) and statement.name in own.views:
+        return _beside_permanent(before, statement, below)
+    adapted: dict[str, View] = {}
+    if isinstance(statement, DropRoutine | AlterRoutine) or (own.views and isinstance(statement, _AdaptsViews)):
+        # The routine may be a permanent one, and a view binds only beside the permanent relations that it reads.
+        views = merged_dictionary(below, own).with_ddl(statement).views
+        own = without_views(own, (name for name in own.views if name not in views))
+        adapted = {name: views[name] for name in _views_of_permanent(own)}
+    dictionary = with_borrowed(replace(own, views=own.views.without(adapted)), below, statement)
     after = execute_privately(transaction, replace(before, dictionary=dictionary), statement)
-    own = without_borrowed(after.dictionary)
+    own = without_borrowed(replace(after.dictionary, views=after.dictionary.views.updated(adapted)))
     return replace(after, base=own, dictionary=own, steps=())
+
+
+def _views_of_permanent(own: Dictionary) -> set[str]:
+    """The temporary views that read a permanent relation, directly or not."""
+    read = {term[1] for term in own.references.entries if term[0] == "columns"}
+    return dependent_views(own, {name for name in read if not is_temporary_name(name)})
 
 
 def _beside_permanent(before: PrivateCatalog, statement: DdlStatement, below: Dictionary) -> PrivateCatalog:
@@ -196,7 +238,7 @@ def _beside_permanent(before: PrivateCatalog, statement: DdlStatement, below: Di
         compiler().check_view(statement.view, made)
         view = replace(statement.view, query=resolver().resolved_query(statement.view.query, made))
         made = replace(made, views=made.views.set(view.name, view))
-    parts = ("routines", "triggers", "views", "objects", "view_options")
+    parts = ("routines", "triggers", "views", "objects", "view_options", "comments")
     values = {
         (part, key): new for part, key, _, new in changed_entries(parts_of(seen), parts_of(made)) if part in parts
     }

@@ -1,16 +1,14 @@
 """Executes DDL inside an open transaction."""
 
 from collections.abc import Iterable
-from dataclasses import replace
 
 from exdbsql.engine.ddl.private_catalog import execute_privately
-from exdbsql.engine.ddl.temporary import changes_used_type, execute_temporary, for_temporary, without_objects
+from exdbsql.engine.ddl.temporary import after_permanent_ddl, execute_temporary, for_temporary, without_objects
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement, DropTable
 
 
@@ -18,7 +16,7 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
     """Apply a statement to the private catalog of a transaction, or to its temporary tables."""
     temporary, below = transaction.temporary, transaction.below
     if (own := for_temporary(statement, below)) is not None:
-        transaction.temporary = execute_temporary(transaction, temporary, own, below)
+        transaction.temporary = execute_temporary(transaction, temporary, own)
         return
     if database.before_ddl is not None:
         database.before_ddl()
@@ -26,8 +24,8 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
     by_table = dict(transaction.by_table)
     try:
         made = execute_privately(transaction, catalog, statement, in_cluster=database.in_cluster)
-        if changes_used_type(statement, temporary):
-            temporary = execute_temporary(transaction, temporary, replace(statement, role=SUPERUSER), below)
+        if temporary is not None:
+            temporary = after_permanent_ddl(transaction, temporary, statement, catalog, made)
     except BaseException:
         transaction.by_table = by_table
         if transaction.builds is not None:
@@ -67,5 +65,5 @@ def drop_temporary(transaction: Transaction) -> None:
         return
     if transaction.temporary.tables:
         statement = DropTable(tuple(transaction.temporary.tables), cascade=True)
-        transaction.temporary = execute_temporary(transaction, transaction.temporary, statement, transaction.below)
+        transaction.temporary = execute_temporary(transaction, transaction.temporary, statement)
     transaction.temporary = without_objects(transaction.temporary)

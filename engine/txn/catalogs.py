@@ -2,7 +2,7 @@
 
 from collections import ChainMap
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force, table_of
@@ -11,6 +11,7 @@ from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.schema.changes.temporary_objects import merged_dictionary
+from exdbsql.schema.changes.temporary_views import PermanentDefinitions, with_followed_views
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
@@ -42,6 +43,7 @@ class PrivateCatalog:
         sequence_values: the positions of the private sequences.
         merged_from: if the DDL of others was merged in, the first id of its own tables and sequences. The commit
             must then rebase it (:mod:`exdbsql.engine.ddl.rebase`).
+        permanent: for temporary objects, the definitions that the text of their views refers to.
     """
 
     base: Dictionary
@@ -56,6 +58,20 @@ class PrivateCatalog:
     restarted: Mapping[int, int] = field(default_factory=dict)
     sequence_values: SequenceValues = field(default_factory=SequenceValues)
     merged_from: int | None = None
+    permanent: PermanentDefinitions | None = None
+    _followed: "list[tuple[Dictionary, PrivateCatalog]]" = field(default_factory=list, init=False)
+
+    def over(self, below: Catalog) -> "PrivateCatalog":
+        """These temporary objects, with views that refer to the current definitions. The last result is cached."""
+        seen, own = below.dictionary, self.dictionary
+        if self._followed and self._followed[0][0] is seen:
+            return self._followed[0][1]
+        now = PermanentDefinitions(seen, below.base if isinstance(below, PrivateCatalog) else seen)
+        if self.permanent is not None:
+            own = with_followed_views(own, self.permanent, now)
+        made = replace(self, base=own, dictionary=own, permanent=now)
+        self._followed[:] = [(seen, made)]
+        return made
 
     @property
     def tables(self) -> Mapping[str, TableStore]:
@@ -194,7 +210,7 @@ class SessionCatalog:
         seen, both = self._seen
         if below is not seen:
             tables = _over(self._temporary.tables, below.tables)
-            both = Definitions(merged_dictionary(below.dictionary, self._temporary.dictionary), tables)
+            both = Definitions(merged_dictionary(below.dictionary, self._temporary.over(below).dictionary), tables)
             self._seen = below, both
         return both
 

@@ -35,6 +35,21 @@ class RelationChange:
 
 
 @dataclass(frozen=True, slots=True)
+class Renames:
+    """Simultaneous changes, by former name. The new name of a dropped column is empty."""
+
+    relations: dict[str, RelationChange] = field(default_factory=dict)
+    types: dict[str, str] = field(default_factory=dict)
+    dropped: set[str] = field(default_factory=set)
+
+    def forget(self, name: str) -> None:
+        """Treat the object of this name as unchanged."""
+        self.relations.pop(name, None)
+        self.types.pop(name, None)
+        self.dropped.discard(name)
+
+
+@dataclass(frozen=True, slots=True)
 class ViewResolver:
     """The functions of `exdbsql.engine.query.definitions` that bind stored text."""
 
@@ -42,6 +57,7 @@ class ViewResolver:
     resolved_query: Callable[[str, "Dictionary"], str]
     used_columns: Callable[[str, "Dictionary", str], set[str]]
     adapted_query: Callable[[str, "Dictionary", "Dictionary", RelationChange], str]
+    followed_query: Callable[[str, "Dictionary", "Dictionary", Renames], str]
     bind_expression: Callable[[str, "Dictionary", Table, str | None], None]
     called_routines: Callable[[StoredText, "Dictionary"], dict[int, Routine]]
     result_type: Callable[[str, "Dictionary"], str]
@@ -64,6 +80,11 @@ def resolver() -> ViewResolver:
     """Return the registered resolver."""
     assert _resolver is not None, "no view resolver is registered"
     return _resolver
+
+
+def in_reading_order(dictionary: "Dictionary", views: set[str]) -> list[str]:
+    """The views, each after those that it reads."""
+    return sorted(views, key=lambda name: (-len(views_reading(dictionary, {name})), name))
 
 
 def may_use_column(view: View, column: str) -> bool:
@@ -113,11 +134,10 @@ def require_no_view_uses(dictionary: "Dictionary", table: str, column: str) -> N
 @overridable
 def with_adapted_views(before: "Dictionary", after: "Dictionary", change: RelationChange) -> "Dictionary":
     """`after`, in which the views that read the changed relation return what they did in `before`."""
-    adapted = {}
-    for view in before.views_reading(change.name):
-        if view.name in after.views:
-            adapted[view.name] = replace(view, query=_adapted_query(view, before, after, change))
-    after = _with_views(after, adapted)
+    for name in in_reading_order(before, {view.name for view in before.views_reading(change.name)}):
+        if name in after.views:
+            view = before.views[name]
+            after = _with_views(after, {name: replace(view, query=_adapted_query(view, before, after, change))})
     return after if change.name == change.new_name else with_renamed_constants(after, change.name, change.new_name)
 
 

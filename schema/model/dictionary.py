@@ -86,6 +86,7 @@ class Dictionary:
         triggers: by table or view, in the order of their names.
         extensions: the installed ones of all databases, by name.
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
+        column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
         shared_cache: one dict for a dictionary and all that derive from it. Its values must suit any of them.
     """
 
@@ -105,6 +106,9 @@ class Dictionary:
     triggers: PersistentMap[str, tuple[Trigger, ...]] = field(default_factory=PersistentMap)
     extensions: PersistentMap[str, Extension] = field(default_factory=PersistentMap)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
+    column_ids: PersistentMap[int, Mapping[str, object]] = field(
+        default_factory=PersistentMap, compare=False, repr=False, kw_only=True
+    )
     shared_cache: dict[str, Any] = field(default_factory=dict, compare=False, repr=False, kw_only=True)
     # A copy inherits the lookups of its original, and brings them up to date when it first uses them.
     _structure: Lookup = field(default=Lookup(structural_terms), compare=False, repr=False)
@@ -194,6 +198,11 @@ class Dictionary:
         for name in self.structure.keys(("id", table_id), "tables"):
             return self.tables[name]
         return None
+
+    def column_ids_of(self, table: Table) -> list[object]:
+        """For each column of a committed table, a value that identifies it in this process, also after a rename."""
+        known = self.column_ids.get(table.id, {})
+        return [known.get(name, name) for name in table.column_names]
 
     def sequence_by_id(self, sequence_id: int) -> Sequence | None:
         """The sequence with this ID, or None if it does not exist."""

@@ -30,7 +30,13 @@ from exdbsql.engine.query.definitions.row_functions import (
     row_functions,
 )
 from exdbsql.engine.query.definitions.view_checks import check_views
-from exdbsql.engine.query.definitions.view_resolution import adapted_query, column_names, resolved_query, used_columns
+from exdbsql.engine.query.definitions.view_resolution import (
+    adapted_query,
+    column_names,
+    followed_query,
+    resolved_query,
+    used_columns,
+)
 from exdbsql.schema.changes.view_dependencies import ViewResolver
 
 COMPILER: Final = DefinitionCompiler(
@@ -52,6 +58,6 @@ COMPILER: Final = DefinitionCompiler(
 
 def view_resolver(bind: BindStatement) -> ViewResolver:
     """The functions that the dictionary calls. `bind` binds a statement of any kind."""
-    queries = column_names, resolved_query, used_columns, adapted_query
+    queries = column_names, resolved_query, used_columns, adapted_query, followed_query
     routines = partial(called_routines, bind), result_type, is_built_in_function, is_member
     return ViewResolver(*queries, bind_expression, *routines, partial(qualified_statement, bind), named_routine)

@@ -18,12 +18,12 @@ from exdbsql.schema.base.identifiers import combined_name, quote_name, quote_nam
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import scan
-from exdbsql.schema.changes.view_dependencies import RelationChange
+from exdbsql.schema.changes.view_dependencies import RelationChange, Renames
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import mentioned_names
-from exdbsql.schema.model.references import replaced, with_renamed_type
+from exdbsql.schema.model.references import replaced, with_renamed_string, with_renamed_type
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_query
 from exdbsql.schema.syntax.tree import find_all, walk
@@ -126,38 +126,66 @@ def used_columns(query: str, dictionary: Dictionary, relation: str) -> set[str]:
 def adapted_query(query: str, before: Dictionary, after: Dictionary, change: RelationChange) -> str:
     """The text that means in `after` what `query` means in `before`. The query must not use a dropped column."""
     before, after = _stored(before), _stored(after)
-    old, new = column_names(change.name, before), column_names(change.new_name, after)
-    if (change.name, old) == (change.new_name, new):
+    if change.name == change.new_name and column_names(change.name, before) == column_names(change.name, after):
         return query
-    positions = {change.renamed_columns.get(name, name): i for i, name in enumerate(old)}
-    origins = [positions.get(name) for name in new]
     bound = _bound(resolved_query(query, before), before)
-    text = canonical_text(replaced(bound.text, _Adapter(bound, change, old, new, origins).edits()))
+    adapter = _Adapter(bound, change, before, after)
+    text = canonical_text(replaced(bound.text, adapter.edits()))
     if change.name != change.new_name:
         text = with_renamed_type(text, change.name, change.new_name)
-    checked = _bound(text, after)
-    if checked.outputs != bound.outputs or [origins[i] for i in checked.used(change.new_name)] != bound.used(
-        change.name
-    ):
+    return _checked(text, after, bound, [adapter])
+
+
+def followed_query(query: str, before: Dictionary, after: Dictionary, renames: Renames) -> str:
+    """Like `adapted_query`, for any number of changes. It fails if the query uses something that was dropped."""
+    bound = _bound(resolved_query(query, before), before)
+    read = {name for name, _ in bound.log.relations.values() if name in before.tables or name in before.views}
+    changes = [renames.relations.get(name, RelationChange(name, name)) for name in sorted(read)]
+    if not all(one.new_name in after.tables or one.new_name in after.views for one in changes):
+        raise NotSupportedError("the query reads a dropped relation")
+    adapters = [_Adapter(bound, change, before, after) for change in changes]
+    if any(adapter.loses_column() for adapter in adapters):
+        raise NotSupportedError("the query reads a dropped column")
+    text = replaced(bound.text, {span: new for adapter in adapters for span, new in adapter.edits().items()})
+    names = {name: one.new_name for name, one in renames.relations.items() if name != one.new_name} | renames.types
+    return _checked(canonical_text(_with_new_constants(text, names)), after, bound, adapters)
+
+
+def _with_new_constants(text: str, names: Mapping[str, str]) -> str:
+    """The text with new names in casts and constants. Interim names allow two objects to swap theirs."""
+    interim = {name: f"pg_renamed_{number}" for number, name in enumerate(names)}
+    for old, new in (*interim.items(), *zip(interim.values(), names.values(), strict=True)):
+        text = with_renamed_string(with_renamed_type(text, old, new), old, new)
+    return text
+
+
+def _checked(text: str, after: Dictionary, original: _BoundQuery, adapters: Sequence["_Adapter"]) -> str:
+    adapted = _bound(text, after)
+    if adapted.outputs != original.outputs or not all(adapter.has_same_uses(adapted) for adapter in adapters):
         raise NotSupportedError("the change would alter the result of the query")
     return text
 
 
 class _Adapter:
-    """Finds the edits for one change. `origins` has the old position of each new column, or None if it was added."""
+    """Finds the edits for one change."""
 
-    def __init__(
-        self,
-        bound: _BoundQuery,
-        change: RelationChange,
-        old: Sequence[str],
-        new: Sequence[str],
-        origins: Sequence[int | None],
-    ) -> None:
-        self._bound, self._change, self._old, self._new, self._origins = bound, change, old, new, origins
+    def __init__(self, bound: _BoundQuery, change: RelationChange, before: Dictionary, after: Dictionary) -> None:
+        self._bound, self._change = bound, change
+        self._old, self._new = column_names(change.name, before), column_names(change.new_name, after)
+        positions = {change.renamed_columns.get(name, name): i for i, name in enumerate(self._old)}
+        self._origins = [positions.get(name) for name in self._new]
+        """The old position of each new column, or None if it was added."""
         self._mentioned = mentioned_names(bound.text)
         self._unqualified = _unqualified_names(bound)
         self._edits: _Edits = {}
+
+    def loses_column(self) -> bool:
+        """Whether the change drops a column that the query uses."""
+        return not set(self._bound.used(self._change.name)).issubset(self._origins)
+
+    def has_same_uses(self, adapted: _BoundQuery) -> bool:
+        """Whether the adapted query uses the same columns in the same places."""
+        return [self._origins[i] for i in adapted.used(self._change.new_name)] == self._bound.used(self._change.name)
 
     def edits(self) -> _Edits:
         """The replacements, by span."""

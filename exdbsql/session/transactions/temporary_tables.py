@@ -47,9 +47,12 @@ class TemporaryTables:
         if after is not before:
             changes: Changes = [(overlay.store, overlay.writes) for overlay in transaction.overlays]
             self._engine.check_rewrite(_beside(before, after), _beside(after, before), changes)
+        has_ddl = transaction.catalog is not None
         commit(transaction)
         self.catalog = None if after is None or is_empty(after) else after
         self._release(_beside(before, after), copied)
+        if has_ddl and self.catalog is not None and self.catalog.dictionary.views:
+            self.catalog = self.catalog.over(self._engine)  # Only committed objects have IDs that views can follow.
 
     def forget(self) -> None:
         """Drop all temporary tables, at the end of the session or for DISCARD TEMP."""
@@ -79,7 +82,7 @@ def _before_commit(transaction: Transaction) -> None:
     names = names_to_drop(temporary)
     if names:
         statement = DropTable(names, cascade=True)
-        transaction.temporary = execute_temporary(transaction, temporary, statement, transaction.below)
+        transaction.temporary = execute_temporary(transaction, temporary, statement)
 
 
 def _beside(some: PrivateCatalog | None, others: PrivateCatalog | None) -> list[TableStore]:

@@ -1,0 +1,75 @@
+"""Temporary views under the DDL of another session. The results are PostgreSQL's."""
+
+import pytest
+
+from exdbsql.schema.errors import ProgrammingError
+
+SETUP = """
+CREATE SCHEMA s; CREATE TYPE s.e AS ENUM ('x'); CREATE SEQUENCE s.q;
+CREATE TABLE s.one (unused int, a int, b int); INSERT INTO s.one VALUES (0, 1, 2);
+CREATE TABLE s.two (a int); INSERT INTO s.two VALUES (3); CREATE VIEW s.p AS SELECT b AS c FROM s.one;
+CREATE TEMP VIEW v AS SELECT one.a, b, two.a AS d, c, 'x'::s.e, nextval('s.q') > 0 AS n FROM s.one, s.two, s.p;
+CREATE TEMP VIEW w AS SELECT * FROM v"""
+ROWS = [(1, 2, 3, 2, "x", True)]
+LISTED = "SELECT relname, relnatts FROM pg_class WHERE relpersistence = 't' ORDER BY 1"
+SWAP = "ALTER TABLE s.one RENAME a TO z; ALTER TABLE s.one RENAME b TO a; ALTER TABLE s.one RENAME z TO b"
+KEEPING = [
+    "ALTER TABLE s.one RENAME a TO z",
+    SWAP,
+    f"BEGIN; {SWAP}; COMMIT",
+    f"BEGIN; {SWAP}; ALTER TABLE s.one ALTER unused TYPE text; COMMIT",
+    f"BEGIN; TRUNCATE s.one; {SWAP}; INSERT INTO s.one VALUES (0, 1, 2); COMMIT",
+    "ALTER TABLE s.one DROP unused; ALTER TABLE s.one RENAME a TO z; ALTER TABLE s.one ADD a int",
+    "ALTER TABLE s.one RENAME TO z; ALTER TABLE s.two RENAME TO one; ALTER TABLE s.z RENAME TO two",
+    "ALTER TABLE s.one SET SCHEMA public; CREATE TABLE s.one (a int, b int)",
+    "ALTER SCHEMA s RENAME TO z",
+    "ALTER VIEW s.p RENAME c TO z; ALTER VIEW s.p RENAME TO z",
+    "ALTER TYPE s.e RENAME TO z; ALTER SEQUENCE s.q RENAME TO y",
+    "CREATE OR REPLACE VIEW s.p AS SELECT 2 AS c, 5 AS b",
+]
+DROPPING = [
+    "DROP TABLE s.two CASCADE; CREATE TABLE s.two (a int)",
+    "ALTER TABLE s.one DROP a CASCADE, ADD a int",
+    "BEGIN; ALTER TABLE s.two DROP a CASCADE; ALTER TABLE s.two ADD z int; COMMIT",
+    *(f"DROP {what} CASCADE" for what in ("VIEW s.p", "TYPE s.e", "SEQUENCE s.q", "SCHEMA s")),
+]
+
+
+def run(con, script):
+    con.autocommit = True
+    for statement in script.split(";"):
+        con.execute(statement)
+
+
+@pytest.fixture
+def owner(connect, query):
+    con = connect()
+    run(con, f"BEGIN; {SETUP}; COMMIT")
+    assert query(con, "TABLE w") == ROWS
+    return con
+
+
+@pytest.mark.parametrize("script", KEEPING)
+def test_a_view_keeps_its_result(owner, connect, query, script):
+    run(connect(), script)
+    assert query(owner, "TABLE w") == ROWS
+    assert query(owner, LISTED) == [("v", 6), ("w", 6)]
+    run(owner, "ALTER VIEW v RENAME TO renamed")
+    assert query(owner, "TABLE w") == ROWS
+
+
+@pytest.mark.parametrize("script", DROPPING)
+def test_cascade_drops_a_view(owner, connect, query, script):
+    run(connect(), script)
+    assert query(owner, LISTED) == []
+    with pytest.raises(ProgrammingError, match='relation "w" does not exist'):
+        owner.execute("TABLE w")
+    run(owner, "CREATE TEMP VIEW w AS SELECT 1")
+    assert query(owner, "TABLE w") == [(1,)]
+
+
+def test_both_sessions_rename(owner, connect, query):
+    run(owner, f"BEGIN; {SWAP}")
+    run(connect(), "ALTER TABLE s.two RENAME a TO z")
+    run(owner, "COMMIT")
+    assert query(owner, "TABLE w") == ROWS
