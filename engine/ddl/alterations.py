@@ -20,10 +20,10 @@ from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.rebuilds import RowChange
-from exdbsql.engine.txn.row_mapping import relabelled
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.action_order import in_steps
 from exdbsql.schema.changes.alter_changes import ordered
+from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary

@@ -50,6 +50,7 @@ from exdbsql.engine.txn.row_mapping import RowMapping, Source
 from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.base.overrides import active_overrides, overridable
 from exdbsql.schema.changes.composite_changes import drops_attributes
+from exdbsql.schema.changes.relabelling import key_relabelling
 from exdbsql.schema.errors import DataError, DdlNotSupportedError, IntegrityError
 from exdbsql.schema.model.ddl_statements import (
     AlterTable,
@@ -169,10 +170,12 @@ def altered_by(
     volatile = volatile_column(action.statement, action.made, action.new)
     computes = computes_values(action.statement, action.before, action.old)
     is_volatile = volatile is not None or computes
+    # Spilled writes find no key whose label has another position.
+    hides_keys = not isinstance(own, dict) and key_relabelling(previous.origin.definition, action.new) is not None
     if is_volatile and not (own or altered.has_new_keys) and _may_send_values(action, transaction, previous):
         altered.is_rewritten, change = True, None
         _compute_once(action, transaction, previous, altered, with_sequences())
-    elif is_volatile or (own and altered.has_new_keys and (needs_rewrite or added)):
+    elif is_volatile or (own and altered.has_new_keys and (needs_rewrite or added)) or hides_keys:
         write_all_rows(action, transaction, previous, altered, own)
         return altered
     else:

@@ -144,7 +144,7 @@ def _check_conflicts(
     snapshot = transaction.snapshot
     for store, writes in changes:
         origin, altered = catalog.origin_of(store), catalog.altered.get(store.definition.id)
-        has_new_keys = altered is not None and altered.has_new_keys
+        has_new_keys = altered is not None and altered.has_other_stored_keys
         if origin.dropped or origin.renamed_at > snapshot or (has_new_keys and origin.changed_at > snapshot):
             raise constraints.missing_table_conflict(origin.name)
         if origin.changed_at > snapshot:

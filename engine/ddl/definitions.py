@@ -21,7 +21,7 @@ from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
-from exdbsql.engine.txn.rebuilds import RowChange, loses_key, row_id_of_key
+from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key
 from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.schema.base.persistent_map import PersistentMap
@@ -301,9 +301,9 @@ def _move_what_is_set_aside(old: TableStore, anew: TableStore, change: RowChange
         # An exchange cannot follow a table whose dots were reset.
         if anew.reserved is old.reserved or (has_row_ids and isinstance(holder, PreparedCommit)):
             holder.move(old, anew, change)
-    if has_row_ids:
+    if (new_key := key_change(old, anew)) is not None:
         anew.reserved = old.reserved
-        anew.reserved.rekey(row_id_of_key)
+        anew.reserved.rekey(new_key)
 
 
 def _redefine(store: TableStore, table: Table) -> None:

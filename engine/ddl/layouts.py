@@ -11,7 +11,8 @@ from itertools import count
 from typing import Final
 
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
-from exdbsql.engine.txn.row_mapping import RowMapping, Source, relabelled
+from exdbsql.engine.txn.row_mapping import RowMapping, Source
+from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.layouts import Layout, Layouts, StoredColumn, first_layout, labels_of, new_column, revision_of
 from exdbsql.schema.model.table import REPLICATED, Column, Table

@@ -24,7 +24,13 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import NODE_BITS, Dots, node_of
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
-from exdbsql.engine.txn.rebuilds import RowChange, loses_key, moved_writes, rebuilt, row_id_of_key, takes_writes
+from exdbsql.engine.txn.rebuilds import (
+    RowChange,
+    key_change,
+    moved_writes,
+    rebuilt,
+    takes_writes,
+)
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.errors import Error
@@ -121,22 +127,22 @@ def _converted(store: TableStore, before: Dictionary, made: Dictionary, match: M
     has_stale_functions = not all(index.is_plain for index in checked) and before.types != made.types
     if match.change or needs_rebuild(old, table) or has_stale_functions or checked - checked_indexes(before, old):
         anew = rebuilt(store, table, made, store.rows_at(), version, match.change, may_fail=False)
-        if match.is_exact:
+        if match.is_exact or anew.distributed is store.distributed:
             carry_dots(store, anew)
         return anew
     return store
 
 
 def carry_dots(old: TableStore, store: TableStore) -> None:
-    """Keep the dots and tombstones of a table that has lost its primary key, so that unshipped changes still travel."""
-    if old.distributed is None or old.distributed is store.distributed:
+    """Keep the dots and tombstones of a table whose keys change their form, so that unshipped changes still travel."""
+    new_key = key_change(old, store)
+    if old.distributed is None or (old.distributed is store.distributed and new_key is None):
         return
-    has_row_ids = loses_key(old, store)
     dots = store.distributed = Dots()
     if isinstance(store, DiskStore):
         move_dots(dots, store.disk)
     for batch in old.distributed.batches_unknown_to({}):
-        dots.record([(row_id_of_key(key), dot) for key, dot in batch] if has_row_ids else batch)
+        dots.record([(new_key(key), dot) for key, dot in batch] if new_key else batch)
     dots.vector, dots.floor = dict(old.distributed.vector), dict(old.distributed.floor)
     store.reserved = old.reserved  # prepared exchanges remain valid
 

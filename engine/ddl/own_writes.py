@@ -12,8 +12,8 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.engine.txn.rebuilds import RowChange, duplicate_key, rekeyed
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.engine.txn.rebuilds import RowChange, duplicate_key, moved_writes, rekeyed
+from exdbsql.schema.base.preemption import give_way
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
@@ -28,8 +28,8 @@ def move_writes(transaction: "Transaction", old: TableStore, private: TableStore
         moved.writes = own.copy()
     else:
         for batch in batches_of(own):
-            items = yielding(batch.items())
-            moved.put_many({key: row if row is None or change is None else change(row) for key, row in items})
+            moved.put_many(dict(moved_writes(old, private, batch, change)))
+            give_way()
     constraints.check_statement(moved, moved.writes, transaction.snapshot)
 
 
@@ -54,7 +54,9 @@ def rewrite_rows(
     for seen in _seen_batches(previous, own):
         transaction.own_builds().progress = f"rewriting table {private.name}", done, total
         rows = rekeyed(previous.store, private, {key: row for key, row in seen.items() if row is not None}, change)
-        writes = {**dict.fromkeys(seen), **rows} if keeps_deletions else rows
+        writes = (
+            {**moved_writes(previous.store, private, dict.fromkeys(seen), None), **rows} if keeps_deletions else rows
+        )
         for key, earlier in moved.previous(writes).items():
             if earlier is not None and writes.pop(key) is not None:
                 raise duplicate_key(private, key)

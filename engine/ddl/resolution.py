@@ -119,7 +119,7 @@ def _table_change(catalog: PrivateCatalog, table_id: int, is_written: bool) -> T
         None if altered.is_emptied else _mapping(altered),
         is_emptied=altered.is_emptied,
         has_new_keys=altered.has_new_keys,
-        is_validated=altered.is_validated or (altered.has_new_keys and is_written),
+        is_validated=altered.is_validated or (is_written and altered.has_other_stored_keys),
         has_new_references=altered.has_new_references,
     )
 

@@ -21,6 +21,7 @@ from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.layouts import NO_LAYOUTS
@@ -102,7 +103,8 @@ def _alter(
         schema_change.indexes[old] = indexes
         return
     schema_change.stores[table.id] = store
-    if database.in_cluster and database.records_layouts:  # below feature level 3, all nodes reset the dots
+    # Below feature level 3, all nodes reset the dots of new keys.
+    if (database.in_cluster and database.records_layouts) or not change.has_new_keys:
         carry_dots(old, store)
     row_change = None if change.mapping is None else change.mapping.row_change(old.definition, table)
     schema_change.rebuilt_tables[old] = store, row_change
@@ -159,7 +161,8 @@ def _relied_on(
     if change.has_new_references:
         yield from (one for one in schema_change.links.outgoing.get(store, ()) if one.key.is_valid)
     mapping = change.mapping
-    is_replaced = mapping is not None and any(old.newest(key) is not None for key in written.get(change.table_id, ()))
+    keys = former_keys(old.definition, store.definition, written.get(change.table_id, ()))
+    is_replaced = mapping is not None and any(old.newest(key) is not None for key in keys)
     for reference in schema_change.links.incoming.get(store, ()):
         is_computed = mapping is not None and any(mapping.sources[at].is_computed for at in reference.parent_positions)
         if (

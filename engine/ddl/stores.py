@@ -7,6 +7,7 @@ from typing import Protocol
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.inherited_indexes import Inherited, inherited_indexes
 from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.derived_rows import without_keys
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
@@ -25,6 +26,7 @@ from exdbsql.engine.txn.rebuilds import (
 )
 from exdbsql.engine.txn.resolved_ddl import TableChange
 from exdbsql.engine.txn.row_mapping import RowMapping
+from exdbsql.schema.changes.relabelling import former_keys, key_relabelling
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, IndexDef, Table
@@ -164,12 +166,13 @@ def _fill(
         mapping.sources[at].is_computed or mapping.sources[at].labels is not None for at in table.key_positions
     )
     keeps_keys = not has_new_keys and is_key_copied
+    without_old, without_new = (without, ()) if key_relabelling(before, table) is None else ((), without)
 
     def convert(rows: dict[Key, Row]) -> dict[Key, Row]:
         converted = mapping.convert(rows, before, table, store.disk if isinstance(store, DiskStore) else None)
-        return dict(converted) if keeps_keys else rekeyed(old, store, converted, None)
+        return without_keys(dict(converted) if keeps_keys else rekeyed(old, store, converted, None), without_new)
 
-    conversion = Conversion(convert, keeps_keys, partial(duplicate_key, store), without, mapping.computed)
+    conversion = Conversion(convert, keeps_keys, partial(duplicate_key, store), without_old, mapping.computed)
     recipe = (
         pack(mapping.sources_to_wire()),
         table.columns,
@@ -179,12 +182,12 @@ def _fill(
         without if isinstance(without, frozenset) else (id(without), len(without)),  # The build keeps the object.
     )
     builder.fill_table(store, old, conversion, recipe)
-    if builder.is_final and mapping.has_computed and store.count() + _existing(old, without) != old.count():
+    if builder.is_final and mapping.has_computed and store.count() + _existing(old, table, without) != old.count():
         raise ProtocolError(f"the new values of table {old.name} are incomplete")
 
 
-def _existing(store: TableStore, keys: Collection[Key]) -> int:
-    return sum(row is not None for row in map(store.newest, keys))
+def _existing(old: TableStore, table: Table, keys: Collection[Key]) -> int:
+    return sum(row is not None for row in map(old.newest, former_keys(old.definition, table, keys)))
 
 
 def indexes_for(

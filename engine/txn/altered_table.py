@@ -19,7 +19,15 @@ from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
-from exdbsql.engine.txn.rebuilds import RowChange, empty_index, fill_rekeyed, rekeyed, share_history, unique_definitions
+from exdbsql.engine.txn.rebuilds import (
+    RowChange,
+    empty_index,
+    fill_rekeyed,
+    key_change,
+    rekeyed,
+    share_history,
+    unique_definitions,
+)
 from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.model.dictionary import Dictionary
@@ -84,6 +92,11 @@ class AlteredTable:
         return AlteredTable(
             store, store, snapshot, RowMapping.unchanged(store.definition), lambda: store.rows_at(snapshot)
         )
+
+    @property
+    def has_other_stored_keys(self) -> bool:
+        """Whether a key of the private table may not find its row in `origin`."""
+        return self.has_new_keys or key_change(self.origin, self.store) is not None
 
     def rows(self) -> Rows:
         """The converted rows by their committed keys. Rows that the transaction had replaced may be missing."""

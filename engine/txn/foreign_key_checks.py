@@ -27,6 +27,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Reference, Value, Waivers
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.table import ReferentialAction
 
@@ -202,13 +203,14 @@ def relied_on(
 
 
 def with_rewritten_orphans(
-    waivers: Waivers, links: ForeignKeyGraph, rebuilt: Iterable[TableStore], written: Written
+    waivers: Waivers, links: ForeignKeyGraph, rebuilt: Mapping[TableStore, tuple[TableStore, object]], written: Written
 ) -> Waivers:
     """Also waive the orphans that a commit overwrites in tables that it rebuilds, because those lack the old rows."""
     found = dict(waivers)
-    for store in rebuilt:
+    for store, (anew, _) in rebuilt.items():
         for reference in links.outgoing.get(store, ()):
-            if reference.key.is_valid and (values := orphaned_values(reference, written.get(store.definition.id, ()))):
+            keys = former_keys(store.definition, anew.definition, written.get(store.definition.id, ()))
+            if reference.key.is_valid and (values := orphaned_values(reference, keys)):
                 found[reference.name] = values.union(found.get(reference.name, ()))
     return found
 

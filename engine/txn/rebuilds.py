@@ -30,6 +30,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import index_value_text
 from exdbsql.schema.base.overrides import active_overrides, overriding
+from exdbsql.schema.changes.relabelling import key_relabelling
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table, UniqueKey
@@ -211,6 +212,13 @@ def loses_key(old: TableStore, store: TableStore) -> bool:
     return old.key_of is not None and store.key_of is None
 
 
+def key_change(old: TableStore, store: TableStore) -> Callable[[Key], Key] | None:
+    """The function that gives a key of `old` its form in `store`. None if the keys stay as they are, or are all new."""
+    if loses_key(old, store):
+        return row_id_of_key
+    return key_relabelling(old.definition, store.definition) if same_key(old.definition, store.definition) else None
+
+
 def takes_writes(old: TableStore, store: TableStore) -> bool:
     """Whether `moved_writes` can tell which rows of `store` the pending writes to `old` mean."""
     return same_key(old.definition, store.definition) or loses_key(old, store)
@@ -225,7 +233,7 @@ def moved_writes(
         for batch in writes.batches():
             moved.update(moved_writes(old, store, batch, change))
         return moved
-    keys = map(row_id_of_key, writes) if loses_key(old, store) else writes
+    keys = writes if (new_key := key_change(old, store)) is None else map(new_key, writes)
     rows = (row if row is None or change is None else change(row) for row in writes.values())
     return dict(zip(keys, rows, strict=True))
 

@@ -6,7 +6,6 @@ therefore has the same result on every node and in every version (R14).
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from itertools import zip_longest
 from operator import itemgetter
 from typing import Any, NamedTuple
 
@@ -15,10 +14,9 @@ from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
 from exdbsql.engine.txn.rebuilds import RowChange
+from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.model.table import Table
-from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.values.array import Array
 
 
 class Source(NamedTuple):
@@ -59,24 +57,6 @@ class Source(NamedTuple):
         earlier = self.labels or {}
         added = {old: new for old, new in later.labels.items() if old not in earlier.values()}
         return Source(self.position, labels=added | {old: later.labels.get(new, new) for old, new in earlier.items()})
-
-
-def relabelled(sql_type: SqlType, value: Any, renamed: Mapping[str, str]) -> Any:
-    """An enum value, a composite value or an array of them, as a value of a changed type. Added fields are NULL."""
-    if value is None:
-        return None
-    if sql_type.element is not None:
-        return Array(
-            relabelled(sql_type if isinstance(part, Array) else sql_type.element, part, renamed) for part in value
-        )
-    if isinstance(sql_type, Composite):
-        shape = sql_type.shape
-        if len(value) > len(
-            shape.names
-        ):  # Only the origin converts for DROP ATTRIBUTE, so no other change is mixed in.
-            value = [value[value.names.index(name)] for name in shape.names]
-        return shape(*(relabelled(kind, part, {}) for kind, part in zip_longest(shape.types, value)))
-    return sql_type.parse(renamed.get(value.label, value.label)) if sql_type.is_enum else value
 
 
 @dataclass(frozen=True, slots=True)

@@ -144,6 +144,25 @@ def test_a_rewrite_beyond_the_memory_limit_needs_feature_level_3(monkeypatch):
         assert caught.value.sqlstate == "53200"
 
 
+@pytest.mark.parametrize(("kind", "spill"), [("", 1000), ("", None), ("DISTRIBUTED", None)])
+@pytest.mark.parametrize("alters_first", [False, True])
+def test_keys_follow_the_positions_of_their_labels(monkeypatch, kind, spill, alters_first):
+    alter = "ALTER TYPE mood ADD VALUE 'first' BEFORE 'low'"
+    writes = "UPDATE e SET v = 1 WHERE m = 'low' AND n > 1", "DELETE FROM e WHERE m = 'high' AND n = 1"
+    with connected(monkeypatch, "disk", spill=spill) as sql:
+        create(sql, 0)
+        sql(f"CREATE {kind} TABLE e (m mood, n int, v int, PRIMARY KEY (m, n))")
+        sql("INSERT INTO e SELECT m, n, 0 FROM unnest('{low,high}'::mood[]) m, generate_series(1, 50) n")
+        for text in ("BEGIN", *((alter, *writes) if alters_first else (*writes, alter)), "COMMIT"):
+            sql(text)
+        sql("INSERT INTO e VALUES ('first', 1, 0), ('high', 1, 0)")
+        found = sql("SELECT m::text, count(*), sum(v) FROM e GROUP BY m ORDER BY e.m").fetchall()
+        assert found == [("first", 1, 0), ("low", 50, 49), ("high", 50, 0)]
+        if kind:
+            dots = sql.__self__._session.engine.tables["e"].distributed
+            assert len({key for batch in dots.batches_unknown_to({}) for key, _ in batch}) == 101
+
+
 @pytest.mark.parametrize("kind", ["", "LOCAL", "DISTRIBUTED", "TEMPORARY"])
 def test_truncate_removes_committed_and_spilled_rows(monkeypatch, kind):
     with connected(monkeypatch, "disk") as sql:
