@@ -218,11 +218,12 @@ STEPS = {
 }
 
 
-@pytest.mark.parametrize(
-    "seed",
-    [0, *(pytest.param(seed, marks=pytest.mark.slow if seed < 4 else pytest.mark.soak) for seed in range(1, 60))],
-)
-@pytest.mark.parametrize("moves", [0, 3])
+def case(seed, moves):
+    is_slow = seed < (2 if moves else 4)
+    return pytest.param(seed, moves, marks=() if not seed else pytest.mark.slow if is_slow else pytest.mark.soak)
+
+
+@pytest.mark.parametrize(("seed", "moves"), [case(seed, moves) for moves in (0, 3) for seed in range(60)])
 def test_no_row_is_lost_or_changed(monkeypatch, tmp_path, seed, moves):
     if moves:
         monkeypatch.setattr(
