@@ -24,7 +24,7 @@ from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.recent_commits import MANY_VERSIONS, keys_since
 from exdbsql.engine.mvcc.scan_state import scan_state
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
-from exdbsql.engine.mvcc.storage import NEWEST, View
+from exdbsql.engine.mvcc.storage import NEWEST, View, Writes
 from exdbsql.engine.mvcc.versions import Key
 
 if TYPE_CHECKING:
@@ -175,7 +175,8 @@ def read_range(
     snapshot = view.snapshot
     rows = store._rows
     buckets = None if index.is_primary else index._buckets
-    writes = own = _NOTHING
+    writes: Writes = _NOTHING
+    own = _NOTHING
     own_near, origin, place, wanted = near, None, None, size
     overlay = view.by_table.get(store)
     if overlay is not None:
@@ -259,7 +260,7 @@ def _has_small_buckets(index: Index) -> bool:
     return index.is_primary or len(index.store._rows) <= len(index._buckets) * _BULK_BATCH
 
 
-def _fetch(index: Index, keys: list[Key], writes: dict[Key, Any], snapshot: int, with_keys: bool) -> list[Any] | None:
+def _fetch(index: Index, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool) -> list[Any] | None:
     """Fetch the committed rows of keys that were just read from the index, or None if the table has changed."""
     store = index.store
     if store.changed_at > snapshot:
@@ -301,7 +302,7 @@ def _first_candidates(index: Index, value: Any, snapshot: int, count: int) -> li
     return keys if len(keys) == count else keys + index._gone_keys(value, snapshot, count - len(keys))
 
 
-def committed(index: Index, value: Any, writes: dict[Key, Any], snapshot: int, with_keys: bool) -> list[Any]:
+def committed(index: Index, value: Any, writes: Writes, snapshot: int, with_keys: bool) -> list[Any]:
     """Return the rows, or (key, row) pairs, that have an index value at `snapshot` and whose keys are not in `writes`."""
     store = index.store
     keys = index._keys(value)
@@ -313,9 +314,7 @@ def committed(index: Index, value: Any, writes: dict[Key, Any], snapshot: int, w
     return _visible(index, value, keys + index._gone_keys(value, snapshot), writes, snapshot, with_keys)
 
 
-def _visible(
-    index: Index, value: Any, keys: list[Key], writes: dict[Key, Any], snapshot: int, with_keys: bool
-) -> list[Any]:
+def _visible(index: Index, value: Any, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool) -> list[Any]:
     store, found = index.store, []
     for key in dict.fromkeys(keys):
         row = store.get(key, snapshot)

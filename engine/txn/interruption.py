@@ -8,11 +8,11 @@ propagates.
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
+from exdbsql.engine.mvcc.disk.bulk_commit import apply_spilled
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.large.publication import apply_spilled
 from exdbsql.schema.base.persistent_map import PersistentMap
 
 

@@ -14,6 +14,7 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
+from exdbsql.engine.mvcc.disk.bulk_commit import apply_spilled
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
@@ -31,7 +32,7 @@ from exdbsql.engine.txn.disk_faults import halt, halting
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.interruption import finish_publication
-from exdbsql.engine.txn.large.publication import apply_spilled, must_move
+from exdbsql.engine.txn.large.publication import must_move
 from exdbsql.engine.txn.moved_rows import record_moves
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues

@@ -32,6 +32,18 @@ class Progress:
     is_done: bool = False
 
 
+def apply_spilled(store: TableStore, version: int, writes: SpilledWrites, *, is_repeated: bool = False) -> int:
+    """Like `Storage.apply`, or like `apply_again` if the call `is_repeated`. A table in memory reads the rows back."""
+    if store.is_on_disk:
+        for _ in apply_steps(store, version, writes):
+            pass
+    elif is_repeated:
+        store.apply_again(version, dict(writes.items()))
+    else:
+        return store.apply(store, version, dict(writes.items()))
+    return 0
+
+
 def apply_steps(store: TableStore, version: int, writes: SpilledWrites) -> Iterator[None]:
     """Change the table in bounded steps. It must be on disk, and no other commit may change it meanwhile."""
     assert isinstance(store, DiskStore)

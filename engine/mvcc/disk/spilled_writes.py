@@ -103,7 +103,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
     def __len__(self) -> int:
         return self.row_count + self.deletions
 
-    def __contains__(self, key: object) -> bool:
+    def __contains__(self, key: Key) -> bool:
         if not self or (stored := self._encode(key)) > self._highest:
             return False
         return bool(key in self._last or self.rows.get(stored) or (self.deletions and self.deleted.get(stored)))

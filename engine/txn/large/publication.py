@@ -1,10 +1,9 @@
-"""Commits spilled writes. They go to a table on disk in bulk, and are read back for a table that fits in memory."""
+"""Prepares the commit of spilled writes: moves their tables to disk, and logs their parts."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, nullcontext
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.mvcc.disk.bulk_commit import apply_steps
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
@@ -33,15 +32,3 @@ def preparing(database: "EngineState", changes: Sequence[tuple[TableStore, Write
     database.disk.require_room(sum(writes.size for _, writes in changes if type(writes) is SpilledWrites))
     with nullcontext() if database.redo is None else database.redo.parts_ahead(changes, database.commit_lock):
         yield
-
-
-def apply_spilled(store: TableStore, version: int, writes: SpilledWrites, *, is_repeated: bool = False) -> int:
-    """Like `Storage.apply`, or like `apply_again` if the call `is_repeated`."""
-    if store.is_on_disk:
-        for _ in apply_steps(store, version, writes):
-            pass
-    elif is_repeated:
-        store.apply_again(version, dict(writes.items()))
-    else:
-        return store.apply(store, version, dict(writes.items()))
-    return 0

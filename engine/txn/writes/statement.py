@@ -250,7 +250,7 @@ class Statement:
                 return
             if self._earlier is None:
                 self._earlier = PendingRows(self.txn._database, store.definition)
-            labels = ((key, some and tuple(map(every.index, some))) for key, _, _, some in events.rows)
+            labels = ((key, None if some is None else tuple(map(every.index, some))) for key, _, _, some in events.rows)
             for rows, size in sized_batches((event[2] or () for event in events.rows), measure_of(store)):
                 self._earlier.add(rows, size, list(islice(labels, len(rows))))
         events.rows.clear()
