@@ -198,6 +198,22 @@ def test_a_complete_shipment_removes_more_rows_than_fit_in_memory(start):
     assert target.state() == source.state() == start(target).state()
 
 
+@pytest.mark.parametrize(
+    "ddl", ["CREATE INDEX ON t (up)", "ALTER TABLE t ADD more int DEFAULT 7", "ALTER TABLE t ALTER body TYPE char(2)"]
+)
+def test_ddl_that_begins_during_the_installation_misses_no_row(start, ddl):
+    source, target = start(), start()
+    source.load(1, 100)
+    steps = target.pull_partly(source)
+    target.run("BEGIN ISOLATION LEVEL READ COMMITTED")
+    target.run(ddl)
+    run_steps(steps)
+    target.run("COMMIT")
+    source.run(ddl)
+    target.store.check()
+    assert target.state() == source.state()
+
+
 def test_a_writer_waits_for_the_installation(start):
     source, target = start(), start()
     source.load(1, 100)

@@ -12,6 +12,8 @@ from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.replication import installation
 from exdbsql.engine.replication.prepared_exchange import PreparedExchange
+from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.schema.model.table import TableKind
 
 OPTIONS = ("disk", "auto", "memory")
@@ -54,4 +56,17 @@ class PlacedExchanges(StagedExchanges):
 
 
 class PlacedDurableExchanges(PlacedExchanges, DurableExchanges):
-    """The same with real data directories."""
+    """The same with real data directories. With odd seeds, checkpoints take the forms of feature level 3."""
+
+    def run(self):
+        kept_records = Exchange.kept_records
+
+        def in_either_form(exchange):
+            with patch.object(exchange._database, "sends_keys", self.seed % 2 == 1):
+                return kept_records(exchange)
+
+        with (
+            patch.object(NodeStorage, "_saves_disk", lambda _: self.seed % 2 == 1),
+            patch.object(Exchange, "kept_records", in_either_form),
+        ):
+            super().run()
