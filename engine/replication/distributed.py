@@ -421,12 +421,12 @@ class Exchange:
 
     def tombstones(self, table: str) -> int:
         """How many deleted rows of a table are remembered. Cheap."""
-        with self._database.commit_lock:
-            store, dots = self._dots(table)
-            count = len(dots.items()) - store.count()
-            if not (count or self.is_installing):  # the next sweep need not read the present rows
-                dots.swept = dict(dots.vector)
-            return count
+        store, dots = self._dots(table)
+        if not self._database.commit_lock.locked():
+            with self._database.commit_lock:
+                if len(dots.items()) == store.count() and not (self.is_installing or store.dropped):
+                    dots.swept = dict(dots.vector)  # the next sweep need not read the present rows
+        return len(dots.items()) - store.count()
 
     def forget_tombstones(self, table: str, members: Iterable[Mapping[int, int]]) -> Steps[int]:
         """Drop the tombstones that the vectors of *all* members, this node's among them, cover; how many.

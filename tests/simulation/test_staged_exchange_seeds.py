@@ -40,3 +40,30 @@ def test_a_node_is_killed(kind, command, phase, role):
 )
 def test_a_bug_is_found(bug, first, says):
     assert first_broken(range(first, first + ROUND), bug, says, "staged-durable") is not None
+
+
+@pytest.mark.parametrize(
+    ("kind", "seeds"),
+    [
+        ("placed", [112, 121]),
+        pytest.param("placed-durable", [1, 6, 8, 9, 11], marks=pytest.mark.slow),
+        pytest.param("placed-durable", range(2 * ROUND), marks=pytest.mark.soak),
+    ],
+)
+def test_nodes_may_place_a_table_differently(kind, seeds):
+    assert sum(run_kind(seed, kind).spills for seed in seeds) > 0
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("bug", "first", "says"),
+    [
+        ("table-is-not-closed", 6, "shows a part of an exchange"),
+        ("no-generation", 1, "shows a part of an exchange"),
+        ("dots-stay-behind", 1, "the change is not there"),
+        ("spilled-keys-are-free", 8, "the change is not there"),
+        ("saved-dots-are-lost", 1, "the change is not there"),
+    ],
+)
+def test_a_bug_on_disk_is_found(bug, first, says):
+    assert first_broken(range(first, first + ROUND), bug, says, "placed-durable") is not None

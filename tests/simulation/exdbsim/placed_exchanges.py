@@ -11,8 +11,8 @@ from exdbsql.engine.mvcc.disk import dot_space, moves
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.replication import installation
-from exdbsql.engine.replication.prepared_exchange import PreparedExchange
 from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.replication.prepared_exchange import PreparedExchange
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.schema.model.table import TableKind
 
