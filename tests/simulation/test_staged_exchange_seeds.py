@@ -32,7 +32,7 @@ def test_a_node_is_killed(kind, command, phase, role):
         ("keys-are-not-reserved", 1, "the change is not there"),
         ("ships-the-newest-rows", 38, "which names"),
         ("ddl-ignores-the-installation", 44, "KeyError"),
-        ("tasks-are-not-cancelled", 8, "changed size"),
+        ("tasks-are-not-cancelled", 10, "which had ended"),
         ("pieces-are-not-logged", 1, "the change is not there"),
         ("commit-is-not-logged", 1, "that were on its disk"),
         ("logging-ignores-checkpoints", 45, "covers"),

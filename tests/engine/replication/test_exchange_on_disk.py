@@ -252,8 +252,7 @@ def test_a_failed_installation_shows_no_row_until_recovery_completes_it(start, m
     with monkeypatch.context() as faults, pytest.raises(DiskError):
         faults.setattr(DiskStore, "fill", fail)
         run_steps(steps)
-    assert reader.get(target.store, 1) is None
-    for refused in (lambda: target.load(0, 0), target.checkpoint):
+    for refused in (lambda: reader.get(target.store, 1), lambda: target.load(0, 0), target.checkpoint):
         with pytest.raises(exdbsql.OperationalError, match="full"):
             refused()
     assert start(target).state() == source.state()
