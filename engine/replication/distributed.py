@@ -396,7 +396,7 @@ class Exchange:
     def stage_again(self, operation: str, number: int, piece: Sequence[Any]) -> None:
         """Replay a "staged" record."""
         self.has_logged_pieces = True
-        if number == 0:
+        if number == 0 or operation not in self.staged:
             self.staged[operation] = PreparedExchange()
         self._restore(self.staged[operation], piece[0], Piece(*piece[1:]))
 

@@ -88,7 +88,7 @@ class MoveToDisk(Move):
     def __init__(self, store: TableStore, disk: Disk) -> None:
         super().__init__(store, untracked_list(store._rows))
         self._contents = Contents(store, disk)
-        self._dots = store.distributed and DotsMove(store.distributed, disk)
+        self._dots = None if store.distributed is None else DotsMove(store.distributed, disk)
 
     def step(self) -> bool:
         return super().step() or (self._dots is not None and self._dots.step())
