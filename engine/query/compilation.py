@@ -186,15 +186,16 @@ class _VariantCompiler(NamedTuple):
     def compile(self, planned: _Planned) -> Variant:
         """Generate the general form of a plan."""
         (placeholders, context, bound, _), database = planned, self.dependencies.definitions
-        function = compile_statement(bound, database)
+        spools = _is_query_on_disk(bound, database)  # One function then serves both forms.
+        function = compile_statement(bound, database, spools=spools)
         values = len(context.slots) + len(self.source.values) + len(bound.columns)
         return Variant(
             bound,
-            function.call,
+            partial(_listed, function.call) if spools else function.call,
             self.lazy(_read_fast_path, bound, placeholders, context.slots, len(context.literals), database),
             self.lazy(_stream, bound, database),
             self.lazy(compile_on_demand, bound, database),
-            self.lazy(_spooling, bound, database),
+            Lazy(lambda: function.call) if spools else self.lazy(_spooling, bound, database),
             _plan_bytes(self.source.text, function.length, values),
         )
 
@@ -214,7 +215,7 @@ class _VariantCompiler(NamedTuple):
         database = self.dependencies.definitions
         names = Names(database.dictionary, self.planner.path)
         planned = deeply(lambda: self._plan(execution) or _plan(self.source, database, names, self.planner))
-        spools = any(store.is_on_disk for store in scanned_stores(planned.bound, database))
+        spools = _is_query_on_disk(planned.bound, database)
         function = deeply(partial(compile_statement, planned.bound, database, spools=spools))
         call = with_row_locks(function.call) if locked_tables(planned.context) else function.call
         return FreshPlan(planned.bound, planned.statistics, call, partial(deeply, function.listing))
@@ -285,6 +286,14 @@ def _plan_bytes(sql: str, source_length: int, values: int) -> int:
 def _stream(bound: BoundStatement, database: Catalog) -> Run | None:
     run = compile_stream(bound, database) if may_stream(bound, database.dictionary) else None
     return run and with_shortest_reals(run, [column.type for column in bound.columns], is_lazy=True)
+
+
+def _is_query_on_disk(bound: BoundStatement, database: Catalog) -> bool:
+    return not bound.changes and any(store.is_on_disk for store in scanned_stores(bound, database))
+
+
+def _listed(spooling: Run, txn: Any, values: tuple[Any, ...]) -> list[Any]:
+    return list(spooling(txn, values))
 
 
 def _spooling(bound: BoundStatement, database: Catalog) -> Run:

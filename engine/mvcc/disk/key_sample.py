@@ -6,6 +6,9 @@ from zlib import crc32
 
 _MOST_KEYS: Final = 1024
 _LONGEST_KEY: Final = 1024
+_MIX: Final = 0x9E3779B1
+"""A CRC is linear, so by itself it would choose clusters of consecutive keys."""
+_MASK: Final = (1 << 32) - 1
 
 
 class KeySample:
@@ -19,7 +22,9 @@ class KeySample:
     def add(self, stored_keys: Iterable[bytes]) -> None:
         """Offer the keys of new rows."""
         threshold = self.threshold
-        self.keys.update([key for key in stored_keys if crc32(key) < threshold and len(key) <= _LONGEST_KEY])
+        self.keys.update(
+            [key for key in stored_keys if crc32(key) * _MIX & _MASK < threshold and len(key) <= _LONGEST_KEY]
+        )
         while len(self.keys) > _MOST_KEYS:
             self.threshold //= 2
-            self.keys = {key for key in self.keys if crc32(key) < self.threshold}
+            self.keys = {key for key in self.keys if crc32(key) * _MIX & _MASK < self.threshold}

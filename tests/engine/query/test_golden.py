@@ -21,9 +21,14 @@ def _load(name: str) -> ModuleType:
 
 golden = _load("golden")
 SCRIPTS = sorted((HERE / "golden").glob("*.txt"))
+WITH_PLANS_FOR_MEMORY = {"explain_options", "hashed_exists", "join_sides", "memo", "plans"}
 
 
-@pytest.mark.parametrize("script", SCRIPTS, ids=lambda p: p.stem)
+def _marked(script: Path) -> object:
+    return pytest.param(script, marks=[pytest.mark.memory_store] * (script.stem in WITH_PLANS_FOR_MEMORY))
+
+
+@pytest.mark.parametrize("script", list(map(_marked, SCRIPTS)), ids=lambda p: p.stem)
 def test_script(script: Path) -> None:
     text = script.read_text()
     assert golden.run_script(text) == text

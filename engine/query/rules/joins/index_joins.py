@@ -26,6 +26,8 @@ def _index_join(join: Join, statistics: Statistics) -> Join:
         right, rows, total, join.conditions, left, statistics, is_lateral=bool(used_rels(right) & left)
     )
     path = methods.lookup(join.left_rows or estimate(join.left, statistics))
+    if join.is_lazy and join.left_rows <= 1 and statistics.is_on_disk(right.table):
+        path = methods.path  # Its price counts all matches of the one left row, but only the first ones are read.
     if path is None:
         return join
     probe = replace(right, filters=(*right.filters, *(one for one in join.conditions if one in path.ensured)))

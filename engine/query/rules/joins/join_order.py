@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Exists, Expr, InSubquery, Quantified, ScalarSubquery
 from exdbsql.engine.query.ir.plan import (
+    CteScan,
     Cut,
     Derived,
     Distinct,
@@ -25,6 +26,7 @@ from exdbsql.engine.query.ir.plan import (
     Plan,
     Project,
     ProjectSet,
+    Recursive,
     Scan,
     SetOperation,
     With,
@@ -118,6 +120,8 @@ def ordered(
             return None
         if fraction < 1.0 or tree.leader.members != leaf.members:
             tree = search.led_by(leaf, fraction)
+    elif wanted is not None and (leaf := _recursion_beside_disk(search, statistics)):
+        tree = search.led_by(leaf, fraction)
     elif fraction < 1.0:
         tree = min(tree, *(search.led_by(one, fraction) for one in search.leaders()), key=attrgetter("cost"))
     early, late = list[Expr](), list[Expr]()
@@ -140,6 +144,15 @@ def _searched(stream: Plan, statistics: Statistics) -> _Searched:
         tree = search.cheapest()
         known[id(stream)] = stream, _Searched(search, tree, costly, max(1.0, tree.rows * passing))
     return known[id(stream)][1]
+
+
+def _recursion_beside_disk(search: JoinSearch, statistics: Statistics) -> Tree | None:
+    """A recursive query may rely on a LIMIT for its end. The high cost of rows on disk must not make it an inner side."""
+    plans = [(leaf, leaf.plan()) for leaf in search.leaders()]
+    if not any(isinstance(plan, Scan) and statistics.is_on_disk(plan.table) for _, plan in plans):
+        return None
+    tables = ((leaf, node) for leaf, plan in plans for node in walk(plan) if isinstance(node, CteScan))
+    return next((leaf for leaf, table in tables if isinstance(table.definition, Recursive)), None)
 
 
 def _leaf_led_by(search: JoinSearch, first: int, fraction: float, statistics: Statistics) -> Tree | None:

@@ -6,6 +6,7 @@ from contextlib import closing
 import pytest
 
 import exdbsql
+from exdbsql.engine.mvcc.disk import contents
 from exdbsql.engine.query.runtime import aggregation
 
 
@@ -50,7 +51,8 @@ def peak_bytes(con, sql):
         "SELECT g, sum(d), max(n) FROM t{0} JOIN generate_series(0, 2) g ON g = k GROUP BY g",
     ],
 )
-def test_memory_does_not_grow_with_the_input(con, sql):
+def test_memory_does_not_grow_with_the_input(con, sql, monkeypatch):
+    monkeypatch.setattr(contents, "BATCH_KEYS", 64)
     small, large = (peak_bytes(con, sql.format(rows)) for rows in (1000, 8000))
     assert large < small + 20_000
 
