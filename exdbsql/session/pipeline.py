@@ -250,8 +250,11 @@ class Pipeline:
             if not planned.is_short:
                 if self.streams.is_enabled and not planned.writes:
                     run = partial(self.streams.start, planned)
-                elif planned.statement.scanned_stores:
-                    run = planned.spool
+                else:  # `spool` makes this test too, but its calls would slow down small queries in memory.
+                    transaction = self._block.transaction
+                    for store in planned.statement.scanned_stores:
+                        if store.is_on_disk or (transaction is not None and transaction.has_spilled):
+                            run = planned.spool
             if self.streams.demand is not None and planned.shape.kind == "SELECT" and not self._block.modes.replays:
                 run = partial(self.streams.open, planned, run)
             outcome = self._execute(planned, run, values, call)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _COUNTED: Final = 32
-_ENOUGH_HITS: Final = 8
+_ENOUGH_HITS: Final = 16
 """With so many sampled entries in a range, it is not counted."""
 _FEW_SAMPLED: Final = 64
 _STALE_SHARE: Final = 10
