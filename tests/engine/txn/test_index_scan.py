@@ -69,6 +69,7 @@ def check(reader, store, rows, reverse):
 
 
 @pytest.mark.parametrize("seed", range(40))
+@pytest.mark.memory_store  # The commit runs in the thread of the reader, which holds a lock on disk.
 def test_commits_between_the_lines_of_a_scan(make_database, write, seed):
     database, rng = make_database(DDL), Random(seed)
     write(database, "t", *ROWS)
@@ -148,7 +149,8 @@ def test_an_index_changes_no_answer(order):
     for name in "tu":
         connection.cursor().executemany(f"INSERT INTO {name} VALUES (?, ?, CAST(? AS text)::numeric, ?)", rows)
     connection.commit()
-    assert "presorted" in str(execute(f"EXPLAIN PYTHON SELECT * FROM t ORDER BY {order}, id LIMIT 3").fetchall())
+    marker = "through_ties" if connection._session.engine.table("t").is_on_disk else "presorted"
+    assert marker in str(execute(f"EXPLAIN PYTHON SELECT * FROM t ORDER BY {order}, id LIMIT 3").fetchall())
     assert "Index Scan" in str(execute("EXPLAIN SELECT * FROM t WHERE (a, c) > (3, 9)").fetchall())
 
     def compare():
@@ -185,6 +187,7 @@ def test_an_index_changes_no_answer(order):
 
 
 @pytest.mark.parametrize("batch", [1, 20])
+@pytest.mark.memory_store
 def test_a_queue_in_one_bucket_is_compacted(make_database, write, monkeypatch, batch):
     monkeypatch.setattr(short_scan, "LONG_QUEUE", 10)
     database = make_database(DDL + "; CREATE INDEX t_a ON t (a)")

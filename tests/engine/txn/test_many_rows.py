@@ -86,6 +86,7 @@ def test_every_snapshot_stays_as_it_was(make_database: Make, table_rows: int, se
     assert not any(index._gone for index in db.tables["t"].indexes.values())
 
 
+@pytest.mark.memory_store
 def test_chains_that_many_rows_share_stay_short(make_database: Make) -> None:
     db = filled(make_database, 40)
     t = db.tables["t"]
@@ -109,6 +110,7 @@ def test_chains_that_many_rows_share_stay_short(make_database: Make) -> None:
     assert not t._chains
 
 
+@pytest.mark.memory_store
 def test_a_dictionary_of_former_rows_is_no_longer_than_the_table_wants(make_database: Make) -> None:
     db = filled(make_database, 500)
     before = db.begin()
@@ -119,6 +121,7 @@ def test_a_dictionary_of_former_rows_is_no_longer_than_the_table_wants(make_data
     before.rollback()
 
 
+@pytest.mark.memory_store
 def test_indexes_stay_ordered_through_a_bulk_update(make_database: Make) -> None:
     db = filled(make_database, 200)
     t = db.tables["t"]
@@ -128,6 +131,7 @@ def test_indexes_stay_ordered_through_a_bulk_update(make_database: Make) -> None
     t.check()
 
 
+@pytest.mark.memory_store
 def test_an_index_made_later_knows_the_former_values_of_rows_that_changed_together(make_database: Make) -> None:
     db = filled(make_database, 30)
     before = db.begin()
@@ -179,6 +183,7 @@ def test_unique_values_of_many_rows_are_looked_at_together(make_database: Make, 
 
 
 @pytest.mark.parametrize("count", [20, 100, 700])
+@pytest.mark.memory_store
 def test_rows_are_out_of_the_collectors_sight(make_database: Make, count: int) -> None:
     """Where they were made, and where they came in an entry of the log."""
     here, there = filled(make_database, count), filled(make_database, count)

@@ -89,9 +89,9 @@ def test_a_snapshot_stays_as_it_was(db: Database, write: Callable[..., None]) ->
     assert [row[0] for row in before.range(t)] == [1, 2, 3]
     assert [row[2] for row in before.range(t.indexes["t_code_key"], 0, 30)] == [10, 20]
     assert before.count(t) == 3
-    assert t._chains
+    assert t.version_count()
     before.rollback()
-    assert not t._chains, "version memory goes back to flat"
+    assert not t.version_count(), "version memory goes back to flat"
     assert not any(index._gone for index in t.indexes.values())
 
 
