@@ -19,6 +19,8 @@ BATCH_BYTES: Final = 1 << 20
 """A read ends once its values have this size."""
 
 _BLOCK_BYTES: Final = 4096
+_INDEX_RESTART_KEYS: Final = 16
+"""So many keys of a block index share their prefix. The index of a file is in memory while the file is written."""
 _FILE_BYTES: Final = 32 << 20
 _OPEN_FILES: Final = 400
 _BLOOM_BITS: Final = 10
@@ -49,6 +51,7 @@ def _options(memory_bytes: int) -> rocksdict.Options:
     table.set_block_size(_BLOCK_BYTES)
     table.set_bloom_filter(_BLOOM_BITS, False)
     table.set_index_type(rocksdict.BlockBasedIndexType.two_level_index_search())
+    table.set_index_block_restart_interval(_INDEX_RESTART_KEYS)
     table.set_partition_filters(True)
     table.set_cache_index_and_filter_blocks(True)
     table.set_pin_top_level_index_and_filter(True)
