@@ -162,6 +162,13 @@ class Statement:
             self._changed.add((store, key))
         self.change(triggers, store, {key: new}, {key: old})
 
+    def _may_be_copy(self, store: TableStore, key: Key, current: Row | None) -> bool:
+        """Reads copy spilled rows, those of a table without a key, and those that pass through a temporary file."""
+        txn, start = self.txn, self.txn.statement_start
+        if store.key_of is None or txn.by_table[store].is_spilled:
+            return True
+        return start is not None and start.copy(txn, (store.name,)).get(store, key) is current
+
     def _check_unchanged(self, store: TableStore, key: Key, old: Row, verb: str) -> None:
         """A routine may have changed the row, or moved the snapshot past another transaction's change of it."""
         txn = self.txn
@@ -172,8 +179,7 @@ class Statement:
         if store not in txn.by_table or key not in txn.by_table[store].writes:
             if current != old:
                 raise constraints.write_conflict(store, key, None)
-        # Reads copy spilled rows, and those of a table without a key.
-        elif current != old or not (store.key_of is None or txn.by_table[store].is_spilled):
+        elif current != old or not self._may_be_copy(store, key, current):
             raise OperationalError(
                 f"tuple to be {verb} was already modified by an operation triggered by the current command",
                 sqlstate="27000",

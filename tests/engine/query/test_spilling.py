@@ -149,9 +149,9 @@ def test_memory_does_not_grow_with_the_table(monkeypatch):
     monkeypatch.setattr(contents, "BATCH_BYTES", 2**17)
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(cache=2**20))
     peaks = {sql: [] for sql in [*QUERIES, "COPY t TO STDOUT"]}
-    for rows in (300, 600):
+    for rows in (150, 300):
         with tables(rows, repeats=600) as (con, move, _):
-            move(2**19)
+            move(2**18)
             for sql, found in peaks.items():
                 tracemalloc.start()
                 try:
@@ -163,7 +163,7 @@ def test_memory_does_not_grow_with_the_table(monkeypatch):
                     found.append(tracemalloc.get_traced_memory()[1])
                 finally:
                     tracemalloc.stop()
-    added_bytes = 300 * 19_200
+    added_bytes = 150 * 19_200
     assert {sql: pair for sql, pair in peaks.items() if pair[1] - pair[0] > added_bytes // 5} == {}
 
 
@@ -180,6 +180,16 @@ def test_values_of_all_types_survive_a_file(files):
         expected = result(con, sql)
         move()
         assert result(con, sql) == expected
+        assert files
+
+
+def test_an_own_row_from_a_file_does_not_count_as_modified(files):
+    with tables(400) as (con, move, _):
+        move(2**24)
+        con.execute("SET work_mem = '64kB'")
+        con.execute("UPDATE t SET a = 0 WHERE id < 9")
+        actions = "WHEN MATCHED THEN UPDATE SET a = is_odd(h.id)::integer WHEN NOT MATCHED THEN INSERT VALUES (0)"
+        assert con.execute(f"MERGE INTO t USING h ON t.s = h.s {actions}").rowcount == 400
         assert files
 
 
