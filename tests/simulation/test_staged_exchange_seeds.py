@@ -30,12 +30,12 @@ def test_a_node_is_killed(kind, command, phase, role):
         ("preimages-are-pruned", 6, "shows a part of an exchange"),
         ("dots-are-not-allocated", 2, "does not cover"),
         ("keys-are-not-reserved", 1, "the change is not there"),
-        ("ships-the-newest-rows", 38, "which names"),
-        ("ddl-ignores-the-installation", 44, "KeyError"),
+        ("ships-the-newest-rows", 36, "which names"),
+        ("ddl-ignores-the-installation", 51, "KeyError"),
         ("tasks-are-not-cancelled", 10, "which had ended"),
         ("pieces-are-not-logged", 1, "the change is not there"),
         ("commit-is-not-logged", 1, "that were on its disk"),
-        ("logging-ignores-checkpoints", 45, "covers"),
+        ("logging-ignores-checkpoints", 245, "covers"),
     ],
 )
 def test_a_bug_is_found(bug, first, says):

@@ -241,6 +241,7 @@ def test_deleted_rows_are_forgotten_when_every_member_knows(tmp_path: Path) -> N
         assert rows(b, "SELECT * FROM x") == []
 
 
+@pytest.mark.memory_store
 def test_received_values_are_left_out_of_garbage_collections(tmp_path: Path) -> None:
     with nodes(tmp_path, (1, 1), "CREATE DISTRIBUTED TABLE d (id uuid PRIMARY KEY, j jsonb, a int[])") as made:
         a, b = made.connect(0), made.connect(1)
