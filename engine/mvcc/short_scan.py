@@ -36,7 +36,7 @@ def scan_short(store: "TableStore", offset: int, limit: int, snapshot: int) -> d
     return None if store.changed_at > snapshot else rows
 
 
-def first_keys(store: "TableStore", count: int) -> list[Key]:
+def first_keys(store: "TableStore", count: int) -> list[Key] | None:
     """See `Shortcuts.first_keys`."""
     keys = first_of(store._rows, count)
     return keys + first_of(store._chains, count - len(keys))

@@ -78,7 +78,9 @@ class Shortcuts:
     ) -> list[list[Any]] | None:
         """Return columns of the rows of `Storage.rows_at`, or None. The position `ROWS` stands for whole rows."""
 
-    def cached_integers(self, position: int, values: list[Any], scale: int, room: int | None) -> list[int] | None:
+    def cached_integers(
+        self, position: int, values: list[Any], scale: int, room: int | None = None
+    ) -> list[int] | None:
         """Return a numeric list from `cached_columns` as scaled integers, or None."""
 
     def cached(self, key: Hashable, make: Callable[[], Any]) -> Any:

@@ -187,7 +187,7 @@ class TableStore(Shortcuts, Storage):
         self.name = definition.name
         self.kind = definition.kind
         self._rows: dict[Key, Row] = {}
-        self.newest = self._rows.get
+        self.newest: Callable[[Key], Row | None] = self._rows.get
         self._disposal = Disposal(self._rows)
         self._staggering: Staggering | None = None
         self.size = 0
@@ -198,7 +198,7 @@ class TableStore(Shortcuts, Storage):
         self._chains: dict[Key, Chain] = {}
         self._recent: RecentCommits = ()
         self.changed_at = version
-        self.apply = compile_and_apply
+        self.apply: Callable[[Any, int, Writes], int] = compile_and_apply
         self._credit = 0
         self._has_gone = False
         self._contents: Any = None

@@ -127,7 +127,7 @@ class Installation:
             yield len(keys)
 
     def _install_on_disk(self, one: Incoming, store: DiskStore, new_dots: Iterator[Dot]) -> Steps[None]:
-        store.begin_bulk(self._version)
+        store.begin_bulk(self._version, one.writes)
         for piece in one.pieces():
             store.fill(piece.writes())
             _assign_dots(one, piece.keys, piece.dots, new_dots)

@@ -153,7 +153,9 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
             conflicts = database.statistics.conflicts.get(store.definition.id, 0)
             figures = store.count(), estimated_bytes(store), conflicts, unshipped.get(store.name, {})
             move = database.engine.placement.moves.get(store)
-            yield TableStatus(*identity, *figures, place, _disk_bytes(store), move and min(move.done, store.count()))
+            yield TableStatus(
+                *identity, *figures, place, _disk_bytes(store), None if move is None else min(move.done, store.count())
+            )
         else:
             yield TableStatus(*identity, None, None, None, {}, place, None)
 

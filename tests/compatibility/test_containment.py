@@ -82,7 +82,8 @@ def test_the_optional_fields_that_level_1_lacks():
     }  # Level 1 parses and discards them.
     exclusions = {f"Create{name}.exclusions" for name in ("Table", "TableLike", "MaterializedView")}
     others = {"AlterView.column", "IndexDef.exclusion", "Join.using_alias", "TableFunction.columns"}
-    assert unknown == {*locks, *routines, *waivers, *methods, *exclusions, *others}
+    storage = {"Table.storage", "StorageSetting.storage"}
+    assert unknown == {*storage, *locks, *routines, *waivers, *methods, *exclusions, *others}
 
 
 def test_only_the_upgrade_guide_speaks_of_releases():

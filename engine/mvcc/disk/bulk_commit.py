@@ -57,7 +57,7 @@ def apply_steps(store: TableStore, version: int, writes: SpilledWrites) -> Itera
         store.replace_contents(version, progress.replacement)
     else:
         if not progress.has_begun:
-            store.begin_bulk(version)
+            store.begin_bulk(version, writes)
             progress.has_begun = True
         yield from _copy(store, writes) if progress.copies_bytes else _fill(store, writes)
         store._contents.versions.count = progress.count

@@ -7,7 +7,7 @@ A bulk change keeps no row versions. It ends a *generation*: `fork` freezes the 
 returns a successor that takes the change.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from itertools import compress
 from operator import is_not
@@ -48,6 +48,7 @@ class Contents:
         spaces: the entries of each secondary index.
         encode: returns the stored form of a key.
         past: the earlier generations that snapshots may need, oldest first, each with the version that ended it.
+        written_next: of an earlier generation, the keys of the bulk change that ended it, as far as they are known.
         row_bytes: the estimated size of all encoded rows.
         written: counts the changed rows.
         statistics: what :mod:`.estimates` has derived from `sample`.
@@ -60,6 +61,7 @@ class Contents:
         self.encode = encode_parts if len(store.definition.key_positions) > 1 else encode_key
         self.versions, self.cache, self.sample = OldVersions(), CachedRows(disk), KeySample()
         self.past: list[tuple[int, Contents]] = []
+        self.written_next: Container[Key] = ()
         self.row_bytes = self.written = 0
         self.statistics: dict[object, Any] = {}
         self._size_of = row_size_function(store.definition)

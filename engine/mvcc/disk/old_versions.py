@@ -99,7 +99,7 @@ class OldVersions:
         count: int,
     ) -> dict[bytes, Item]:
         """Return the first entries of `former_rows` in a range. Without an index, the entries are the stored keys."""
-        name = (index and ref(index), snapshot)
+        name = (None if index is None else ref(index), snapshot)
         with self._lock:
             known = self._derived.get(name) or self._derived.setdefault(name, _FormerEntries(snapshot))
             self._derived.move_to_end(name)

@@ -5,7 +5,7 @@ Transactions and plans refer to a table by its store, so a move keeps the object
 touches rows.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from itertools import chain, islice, repeat
 from typing import Any, ClassVar, cast
@@ -137,7 +137,7 @@ class DiskStore(TableStore):
         return bool(self.changed_keys(snapshot, (key,)))
 
     def changed_keys(self, snapshot: int, among: Collection[Key] | None = None) -> list[Key]:
-        """A bulk change lists no keys, so across generations the stored rows are compared."""
+        """`replace_contents` lists no keys, so across generations the stored rows are compared too."""
         if self.changed_at <= snapshot:
             return []
         newest = self._contents
@@ -153,9 +153,8 @@ class DiskStore(TableStore):
             return [key for key in filter(versions.chains.__contains__, among) if versions.has_changed(key, snapshot)]
 
         def has_changed(key: Key) -> bool:
-            return any(one.versions.has_changed(key, snapshot) for one in generations) or not is_identical(
-                seen.get(key), newest.get(key)
-            )
+            is_written = any(one.versions.has_changed(key, snapshot) or key in one.written_next for one in generations)
+            return is_written or not is_identical(seen.get(key), newest.get(key))
 
         keys = chain(self.rows_at(snapshot), self.rows_at()) if among is None else among
         return list(dict.fromkeys(filter(has_changed, keys)))
@@ -264,9 +263,9 @@ class DiskStore(TableStore):
         self._contents.spaces.pop(index, None)
         self._contents.space_of(index)
 
-    def begin_bulk(self, version: int) -> None:
-        """Let `fill` write the changes of `version`. No other commit may change the table before that is published."""
-        self._begin_generation(version, self._contents.fork())
+    def begin_bulk(self, version: int, keys: Container[Key]) -> None:
+        """Let `fill` write `keys` as `version`. No other commit may change the table before that is published."""
+        self._begin_generation(version, self._contents.fork(), keys)
 
     def replace_contents(self, version: int, staged: "DiskStore") -> None:
         """Replace all rows by those of a store with the same definition, which the caller gives up."""
@@ -276,12 +275,13 @@ class DiskStore(TableStore):
                 contents.spaces[index] = contents.space_of(other)
         self._begin_generation(version, contents)
 
-    def _begin_generation(self, version: int, contents: Contents) -> None:
+    def _begin_generation(self, version: int, contents: Contents, keys: Container[Key] = ()) -> None:
         self.changed_at, ended = version, self._contents
         if contents is not ended:
             # The copy has no past of its own, so that pruning frees each generation.
             frozen = copy(ended)
-            frozen.past, contents.past = [], [*ended.past, (version, frozen)]
+            frozen.past, frozen.written_next = [], keys
+            contents.past = [*ended.past, (version, frozen)]
         self._adopt_contents(contents)
 
     def saved_state(self) -> list[Any]:

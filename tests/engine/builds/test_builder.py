@@ -181,7 +181,7 @@ class MovingWriter(Writer):
         if choice > 0.6:
             db.placement.move_now(store)
         if store.is_on_disk and choice < 0.02:
-            store.begin_bulk(db.head[0] + 1)
+            store.begin_bulk(db.head[0] + 1, ())
             store.fill(writes)
             writes = {}
         super().publish(writes)

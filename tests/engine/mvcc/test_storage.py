@@ -160,10 +160,11 @@ class BulkHistory(History):
     def commit(self, writes):
         if len(self.rows) != 2:
             return super().commit(writes)
-        self.changes.append({key for key, row in writes.items() if row != self.rows[-1].get(key)})
+        writes = dict([min(self.rows[-1].items())]) | writes  # An equal row is a change too.
+        self.changes.append({key for key, row in writes.items() if row or key in self.rows[-1]})
         self.rows.append(changed(self.rows[-1], writes))
         MoveToDisk(self.store, DISK).finish(1)
-        self.store.begin_bulk(2)
+        self.store.begin_bulk(2, self.changes[2])
         return self.store.fill(writes)
 
 
