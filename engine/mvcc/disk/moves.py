@@ -132,6 +132,11 @@ class MoveToMemory(Move):
         self._rows: dict[Key, Row] = {}
         self._entries = {index: index.new_entries(is_ordered=True) for index in self._indexes}
 
+    @property
+    def is_lost(self) -> bool:
+        """Memory has no place for an earlier generation, which a bulk change may have left just before the move."""
+        return super().is_lost or bool(self.store._contents.past)
+
     def _copy(self, writes: dict[Key, Row | None]) -> None:
         old = {key: self._rows.pop(key) for key in writes if key in self._rows}
         new = {key: row for key, row in writes.items() if row is not None}

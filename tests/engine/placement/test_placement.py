@@ -137,3 +137,15 @@ def test_transactions_continue_across_moves(database, sql, key):
             sys.setswitchinterval(interval)
     assert [one.result() for one in running] == [None] * 4
     database.engine.table("t").check()
+
+
+def test_a_move_to_memory_leaves_a_snapshot_its_generation(database, sql):
+    placement = database.engine.placement
+    placement.spill_bytes = 1000
+    sql("CREATE TABLE t (id int, n int, note text) WITH (storage = disk)")
+    with closing(database.connect()) as reader:
+        reader.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        assert reader.execute("SELECT id FROM t").fetchall() == []
+        fill(sql, "t", 500)
+        list(placement.move_steps(database.engine.table("t"), to_disk=False))
+        assert reader.execute("SELECT id FROM t").fetchall() == []
