@@ -16,6 +16,7 @@ from typing import Final
 
 from exdbsql.engine.ddl.definitions import SchemaChange, finish_definitions, install_schema_change, with_new_triggers
 from exdbsql.engine.ddl.index_problems import review_table
+from exdbsql.engine.ddl.own_writes import has_client_writes
 from exdbsql.engine.ddl.rehearsal import completing, verify_index_keys
 from exdbsql.engine.ddl.resolution import catch_up, resolve
 from exdbsql.engine.ddl.schema_change import check_references, prepare_schema_change
@@ -62,7 +63,7 @@ def is_repeatable(transaction: Transaction) -> bool:
         catalog is not None
         and not catalog.truncated
         and transaction.temporary is transaction.temporary_before
-        and not (commits.changes_of(transaction) or transaction.replaced_tables() or transaction.shared)
+        and not (has_client_writes(transaction, catalog) or transaction.replaced_tables() or transaction.shared)
         and not (isinstance(transaction, SerializableTransaction) and transaction.has_unlisted_reads)
         and not (isinstance(transaction, SerializableTransaction) and transaction.read_at)
         and catalog.moved_sequences.items() <= catalog.restarted.items()

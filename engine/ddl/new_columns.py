@@ -12,11 +12,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.ddl.alterations import type_changes
+from exdbsql.engine.ddl.own_writes import check_indexes
 from exdbsql.engine.mvcc.batches import batches_of
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.engine.txn.writes.references import check_parents
 from exdbsql.schema.base.preemption import yielding
@@ -117,7 +117,7 @@ def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStor
         overlay: Overlay = transaction.by_table[store]
         for batch in batches_of(overlay.writes):
             overlay.put_many({key: with_value(row) for key, row in yielding(batch.items()) if row is not None})
-        constraints.check_statement(overlay, overlay.writes, transaction.snapshot)
+        check_indexes(overlay, transaction.snapshot)
         for reference in catalog.links.outgoing.get(store, ()):
             for batch in batches_of(overlay.writes) if reference.key.is_valid else ():
                 check_parents(transaction, reference, filter(None, batch.values()))

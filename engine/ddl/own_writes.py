@@ -11,8 +11,10 @@ from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.altered_table import AlteredTable
+from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.engine.txn.rebuilds import RowChange, duplicate_key, moved_writes, rekeyed
+from exdbsql.engine.txn.rebuilds import RowChange, clash_in_build, duplicate_key, moved_writes, rekeyed
 from exdbsql.schema.base.preemption import give_way
 
 if TYPE_CHECKING:
@@ -30,7 +32,7 @@ def move_writes(transaction: "Transaction", old: TableStore, private: TableStore
         for batch in batches_of(own):
             moved.put_many(dict(moved_writes(old, private, batch, change)))
             give_way()
-    constraints.check_statement(moved, moved.writes, transaction.snapshot)
+    check_indexes(moved, transaction.snapshot)
 
 
 def rewrite_rows(
@@ -63,7 +65,26 @@ def rewrite_rows(
         moved.put_many(writes)
         done += len(seen)
         pacing.pause()
-    constraints.check_statement(moved, moved.writes, transaction.snapshot)
+    check_indexes(moved, transaction.snapshot)
+
+
+def check_indexes(overlay: Overlay, snapshot: int) -> None:
+    """Raise the error of an index build, if rows that DDL has written do not fit a secondary index."""
+    for index in overlay.store.checked_indexes:
+        constraints.check_index(overlay, index, snapshot, clash_in_build)
+
+
+def change_counts(transaction: "Transaction") -> dict[TableStore, int]:
+    """Return the present value for `PrivateCatalog.rewrites`."""
+    return {store: writes.changes for store, writes in changes_of(transaction) if isinstance(writes, SpilledWrites)}
+
+
+def has_client_writes(transaction: "Transaction", catalog: PrivateCatalog) -> bool:
+    """Whether a transaction may have writes that a repetition of its DDL would not make."""
+    return any(
+        not isinstance(writes, SpilledWrites) or writes.changes != catalog.rewrites.get(store)
+        for store, writes in changes_of(transaction)
+    )
 
 
 def _seen_batches(table: AlteredTable, own: Writes) -> Iterator[Writes]:

@@ -72,7 +72,7 @@ def _catch_up(altered: AlteredTable, version: int, written: Collection[Key]) -> 
         altered.caught_up = _at_snapshot(altered, altered.mapping.recomputed)
     state = altered.caught_up
     if isinstance(origin, DiskStore) and origin.has_bulk_change_after(state.version):  # too many keys to list
-        raise constraints.changed_source_conflict(origin.name)
+        raise (rows_without_values if altered.is_emptied else constraints.changed_source_conflict)(origin.name)
     positions = _computed_positions(altered, state.unchanged)
     computed: dict[Key, Row] = {}
     for key in [key for key in origin.changed_keys(state.version) if key not in written]:

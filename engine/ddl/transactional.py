@@ -1,7 +1,9 @@
 """Executes DDL inside an open transaction."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 
+from exdbsql.engine.ddl.own_writes import change_counts, has_client_writes
 from exdbsql.engine.ddl.private_catalog import execute_privately
 from exdbsql.engine.ddl.temporary import after_permanent_ddl, execute_temporary, for_temporary, without_objects
 from exdbsql.engine.mvcc.table import TableStore
@@ -22,6 +24,7 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
         database.before_ddl()
     catalog = private_catalog_of(database, transaction)
     by_table = dict(transaction.by_table)
+    may_repeat = database.disk.is_open and not has_client_writes(transaction, catalog)
     try:
         made = execute_privately(transaction, catalog, statement, in_cluster=database.in_cluster)
         if temporary is not None:
@@ -36,6 +39,8 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
     transaction.temporary = temporary
     if made.steps:
         transaction.catalog = made
+        if may_repeat and (rewrites := change_counts(transaction)):
+            transaction.catalog = replace(made, rewrites=rewrites)
 
 
 def private_catalog_of(

@@ -36,6 +36,7 @@ class PrivateCatalog:
         own: the created and altered tables, by id.
         altered: how the altered tables derive from committed ones, by id.
         steps: the statements, in order.
+        rewrites: `SpilledWrites.changes` by table, after the last statement up to which only DDL had written rows.
         reshaped: the originals whose name or columns have changed, and whether more than added columns.
         graph: the foreign keys between the tables.
         own_sequences: the ids of created or restarted sequences, which are private.
@@ -52,6 +53,7 @@ class PrivateCatalog:
     own: Mapping[int, TableStore] = field(default_factory=dict)
     altered: Mapping[int, AlteredTable] = field(default_factory=dict)
     steps: tuple[DdlStatement, ...] = ()
+    rewrites: Mapping[TableStore, int] = field(default_factory=dict)
     reshaped: Mapping[TableStore, bool] = field(default_factory=dict)
     graph: ForeignKeyGraph = NO_LINKS
     own_sequences: frozenset[int] = frozenset()

@@ -7,10 +7,11 @@ Three checks preserve constraint integrity (R1) under any interleaving:
 - For replicated tables, on every node, against the state at the transaction's log position.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any, Final
 
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.mvcc.batches import batches_of
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
@@ -171,23 +172,19 @@ def replaced_state_conflict() -> ConflictError:
     )
 
 
-def check_statement(overlay: Overlay, keys: Collection[Key], snapshot: int) -> None:
-    """Check the rows that DDL has written under `keys` against all indexes except the primary key.
+def check_index(
+    overlay: Overlay, index: Index, snapshot: int, error: Callable[[Index, Any, Any], IntegrityError] = violation
+) -> None:
+    """Check all own rows of a table against an index other than the primary key.
 
     Raises:
-        IntegrityError: another row that the transaction sees has the value.
-        DataError: the expression of an index fails for a row.
+        IntegrityError: the result of `error`, if another row that the transaction sees has the value.
+        DataError: the expression of the index fails for a row.
     """
-    for index in overlay.store.checked_indexes:
-        check_index(overlay, index, keys, snapshot)
-
-
-def check_index(overlay: Overlay, index: Index, keys: Collection[Key], snapshot: int) -> None:
-    """As `check_statement`, for one index."""
-    for rows in keys.batches() if isinstance(keys, SpilledWrites) else (overlay.previous(keys),):
+    for rows in batches_of(overlay.writes):
         values = {key: index.verify(row) for key, row in yielding(rows.items()) if row is not None}
         if (clash := seen_clash(overlay, index, values, snapshot)) is not None:
-            raise violation(index, *clash)
+            raise error(index, *clash)
 
 
 def seen_clash(overlay: Overlay, index: Index, values: dict[Key, Any], snapshot: int) -> tuple[Any, Any] | None:

@@ -251,6 +251,11 @@ def duplicate_key(store: TableStore, key: Key) -> IntegrityError:
     return _duplicate(store.primary, key)
 
 
+def clash_in_build(index: Index, value: Any, other: Any) -> IntegrityError:
+    """The error of DDL that finds two values which exclude each other."""
+    return _duplicate(index, (value, other) if isinstance(index, ExclusionIndex) else value)
+
+
 def _duplicate(index: Index, value: Any) -> IntegrityError:
     """The error of a build. For an exclusion constraint, `value` is a pair of conflicting values."""
     if isinstance(index, ExclusionIndex):

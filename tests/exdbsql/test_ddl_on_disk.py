@@ -189,3 +189,21 @@ def test_no_statement_holds_the_table_in_memory(monkeypatch, in_transaction):
             finally:
                 tracemalloc.stop()
     assert {text: peak for text, peak in peaks.items() if peak > count * width * 32 / 2} == {}
+
+
+@pytest.mark.parametrize("writes_at", [None, 0, 1, 2])
+def test_a_rewrite_runs_again_after_a_conflict_unless_the_client_has_written(monkeypatch, tmp_path, writes_at):
+    statements = ["ALTER TABLE t ADD u uuid DEFAULT gen_random_uuid()", "ALTER TABLE t ALTER few TYPE text"]
+    if writes_at is not None:
+        statements.insert(writes_at, "UPDATE t SET s = 'own' WHERE id = 1")
+    with connected(monkeypatch, "disk", tmp_path) as sql, connected(monkeypatch, "disk", tmp_path) as other:
+        create(sql, 300)
+        for text in ("SET row_locks = optimistic", "BEGIN", *statements):
+            sql(text)
+        other("INSERT INTO t (id) VALUES (0)")
+        if writes_at is None:
+            sql("COMMIT")
+            assert sql("SELECT count(DISTINCT u), max(few) FROM t").fetchone() == (301, "6")
+        else:
+            with pytest.raises(exdbsql.ConflictError):
+                sql("COMMIT")

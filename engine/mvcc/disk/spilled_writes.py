@@ -60,6 +60,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
     Attributes:
         rows, row_count, size, sample: the stored rows, their number, their bytes and some of their keys.
         deleted, deletions: the deleted keys and their number.
+        changes: counts the calls that have changed it.
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
         progress: of the commit that applies the writes.
     """
@@ -70,7 +71,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
 
     def __init__(self, disk: Disk, store: TableStore | None = None) -> None:
         self.disk, self.rows, self.deleted = disk, disk.new_space(), disk.new_space()
-        self.row_count = self.deletions = self.size = 0
+        self.row_count = self.deletions = self.size = self.changes = 0
         self.sample = KeySample()
         self._highest = b""  # No key above it was ever written, which saves a load in key order all lookups.
         self._form: tuple[bytes, tuple[int, ...]] | None = None
@@ -244,6 +245,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         discarded: Sequence[Key] = (),
     ) -> None:
         """Compute all effects, and then write them. After a failure in between, the next change writes them again."""
+        self.changes += 1
         self.thaw()
         self._finish()
         marks = {self._encode(key): pack(key) for key in deleted}

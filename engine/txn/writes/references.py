@@ -157,5 +157,5 @@ def set_constraints(txn: Transaction, names: Sequence[str] | None, *, deferred: 
                 give_way()
             overlay = txn.by_table.get(store)
             if overlay is not None and txn.deferral.is_deferred(key):
-                constraints.check_index(overlay, store.indexes[key.name], overlay.writes, txn.snapshot)
+                constraints.check_index(overlay, store.indexes[key.name], txn.snapshot)
     txn.deferral = txn.deferral.after(names, deferred=deferred)
