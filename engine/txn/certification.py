@@ -160,11 +160,18 @@ class CertificationHistory:
         return [keys for at, table, keys in self.summary.ranges if at > position and table == table_id]
 
     def unlisted_conflict(
-        self, store: TableStore, keys: Iterable[Key] | None, position: int, new_keys: Iterable[Key] | None = None
+        self,
+        store: TableStore,
+        keys: Iterable[Key] | None,
+        position: int,
+        new_keys: Iterable[Key] | None = None,
+        *,
+        has_ddl: bool = False,
     ) -> ConflictError | None:
         """The conflict if one of `keys`, or for None any key, may have changed in `unlisted_since`.
 
-        `new_keys` are those of them that had no row at `position`, if that is known.
+        `new_keys` are those of them that had no row at `position`, if that is known. In an entry that `has_ddl`, a
+        missing row proves nothing, because a rebuilt table lacks the keys that the entry writes.
         """
         ranges = self.unlisted_since(store.definition.id, position)
         if not ranges:
@@ -173,8 +180,8 @@ class CertificationHistory:
             keys = new_keys
         if keys is not None:
             suspects = (key for key in keys if any(one.covers(key) for one in ranges))
-            may_be_deleted = self.summary.may_have_deleted(store.definition.id, position)
-            if not any(may_be_deleted or store.newest(key) is not None for key in suspects):
+            may_be_missing = has_ddl or self.summary.may_have_deleted(store.definition.id, position)
+            if not any(may_be_missing or store.newest(key) is not None for key in suspects):
                 return None
         return ConflictError(
             f"many rows changed while this transaction was committing, possibly its rows of table {store.name}",
@@ -297,7 +304,7 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet, *, ha
             return constraints.missing_table_conflict(f"number {table.table_id}")
         if store.shape != table.shape or store.kind is not REPLICATED:
             return constraints.missing_table_conflict(store.name)
-        conflict = _write_conflict(database.certification, store, table, write_set.snapshot_position)
+        conflict = _write_conflict(database.certification, store, table, write_set.snapshot_position, has_ddl)
         if conflict is not None:
             return conflict
         if is_checked:
@@ -324,18 +331,18 @@ def _is_undisturbed(database: CertifiedTables, write_set: WriteSet) -> bool:
 
 
 def _write_conflict(
-    history: CertificationHistory, store: TableStore, table: TableWrites, position: int
+    history: CertificationHistory, store: TableStore, table: TableWrites, position: int, has_ddl: bool
 ) -> ConflictError | None:
     """Rule 1. Staged rows are read only if the history cannot decide otherwise."""
     rows, staged = table.rows, table.staged
     if staged is None:
         is_changed = history.may_have_changed(store, position, len(rows))
         conflict = _lost_against(store, rows, position) if is_changed else None
-        return conflict or history.unlisted_conflict(store, rows, position, table.new_keys)
+        return conflict or history.unlisted_conflict(store, rows, position, table.new_keys, has_ddl=has_ddl)
     changed = (key for key, mark in store.touched.items() if mark[0] > position and key != REWRITTEN)
     conflict = _lost_against(store, {key: None for key in changed if key in rows}, position)
     if conflict is None and any(map(staged.key_range.overlaps, history.unlisted_since(table.table_id, position))):
-        return history.unlisted_conflict(store, rows, position)
+        return history.unlisted_conflict(store, rows, position, has_ddl=has_ddl)
     return conflict
 
 

@@ -4,7 +4,8 @@
 2. When the periods weigh more than `KEPT_BYTES`, the oldest is dropped and the *horizon* moves to its end. Of the entries
    up to the horizon, the summary knows only which tables they changed.
 3. The keys of a staged commit (R17) never enter the history. The summary has their range.
-4. Any key in such a table or range counts as changed, except one that has no row while nothing was deleted.
+4. Any key in such a table or range counts as changed, except one that has no row while nothing was deleted. An
+   entry with DDL has no such exception.
 5. A range of new keys does not cover a key that had a row at the snapshot.
 
 A summary can thus add conflicts, and never hides one. Weights come from the log and are part of snapshots, so all nodes
