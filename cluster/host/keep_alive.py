@@ -12,6 +12,7 @@ from exdbsql.cluster.core.entries import GuardedAppend
 from exdbsql.cluster.core.message_codec import to_wire
 from exdbsql.cluster.core.messages import Heartbeat, HeartbeatReply, Message
 from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER, RECOVERING
+from exdbsql.cluster.core.progress import REPLICATE
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.threads.strand import PULSE_S
@@ -35,6 +36,8 @@ def withheld_commits(core: Core) -> list[tuple[int, Message]]:
     """Return the Appends that a lazy leader owes, so that its followers apply a long entry at the same time."""
     messages: list[tuple[int, Message]] = []
     for node_id, progress in core.leading.progress.items():
+        if progress.state != REPLICATE:  # It may need a snapshot, even if the log still has its first entry.
+            continue
         previous = min(progress.next - 1, core.commit)
         if progress.sent_commit < core.commit and (term := core.log.term_at(previous)) is not None:
             entries = core.log.batch(previous + 1, core.commit - previous, core.config.max_append_bytes)
