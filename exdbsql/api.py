@@ -374,7 +374,7 @@ def join_cluster(
         peer_service=replication.sql_addresses,
         sequences=ReplicatedSequences(engine.sequences),
     )
-    node.watch_long_work(replication.log.has_stages, engine.commit_lock.locked)
+    node.watch_long_work(replication.log.expects_long, engine.commit_lock.locked)
     if staged is not None:
         staged.load_own_rows(engine)
     detached = bool(params.mode_mask & ModeMask.START_DETACHED)

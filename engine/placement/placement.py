@@ -246,6 +246,11 @@ class Placement:
 
     # The thread
 
+    @property
+    def is_moving(self) -> bool:
+        """Whether the thread has tables to move. Any commit may then have to finish a move."""
+        return self._mover is not None
+
     def _start_mover(self) -> None:
         if self._mover is None and not self._is_closed:
             self._mover = Thread(target=self._move_all, name="exdbsql-mover", daemon=True)

@@ -159,7 +159,7 @@ class NodeStorage:
         self._parts = LoggedParts(self.engine.disk)
         self._own = RecordQueue(self._temporary_folder)
         self._former_changes: dict[tuple[int, Key], Row | None] = {}
-        self._keeps_log = self._is_over = False
+        self._keeps_log = self._is_over = self._has_advised_upgrade = False
         self._replication: Joined
         self._under_way: Callable[[], Iterable[tuple[bytes, PreparedCommit]]] = tuple
         try:
@@ -599,7 +599,18 @@ class NodeStorage:
         """Return the ids of the replicated tables that the next checkpoint refers to, or None if it has no references."""
         stores = [store for store in self.engine.tables.values() if store.is_on_disk and store.kind not in OWN]
         self._saved_tables = frozenset(store.definition.id for store in stores) if self._saves_disk() else None
+        if self._saved_tables is None and not (self.is_starting or self._has_advised_upgrade):
+            self._advise_upgrade()
         return self._saved_tables
+
+    def _advise_upgrade(self) -> None:
+        if any(store.is_on_disk for store in self.engine.tables.values()):
+            self._has_advised_upgrade = True
+            log.warning(
+                "node %d: below feature level 3, each checkpoint and each start copies all rows of the tables on disk; "
+                "run ALTER CLUSTER UPGRADE once all members have this version",
+                self._node_id,
+            )
 
     def _saves_disk(self) -> bool:
         """References need feature level 3. A node that has started outside its cluster keeps the form that it found."""

@@ -47,11 +47,10 @@ from exdbsql.replication.peer_builds import BuildService
 from exdbsql.replication.rehearsals import Peers, rehearse_commit
 from exdbsql.replication.sql_addresses import SqlAddresses
 from exdbsql.replication.stage_sender import ENTRY_BYTES, StageSender
-from exdbsql.replication.staged_rows import OutgoingRows, load_spilled_rows
+from exdbsql.replication.staged_rows import OutgoingRows
 from exdbsql.replication.state_machine import (
     ReplicatedStateMachine,
     closing_command,
-    is_brief,
     staged_command,
     transaction_command,
     with_notifications,
@@ -181,7 +180,7 @@ class Replication:
 
     async def listen_beside(self, clients: Fibers) -> None:
         """Run the node in the event loop of an SQL service; see :meth:`ClusterNode.listen_beside`."""
-        await self.node.listen_beside(clients, is_brief, self._engine.commit_lock.locked)
+        await self.node.listen_beside(clients, self.log.is_brief, self._engine.commit_lock.locked)
 
     @property
     def holds_up_writes(self) -> bool:
@@ -365,9 +364,12 @@ class Replication:
                 self.prefer_level(LOCK_EPOCHS)
             if not self._engine.sends_keys:
                 self._activate_features(transaction)
-            if transaction.has_spilled and (rows := OutgoingRows(transaction)).tables:
-                prepared, command = self._prepare_spilled(token, transaction, rows, ahead)
+            is_spilled = transaction.has_spilled and bool((rows := OutgoingRows(transaction)).tables)
+            if is_spilled and self._may_stage(activates=True):
+                prepared, command = self._prepare_staged(token, transaction, rows, ahead)
             else:
+                if is_spilled:
+                    ahead = self._load_spilled(transaction, rows, ahead)
                 prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
                 command = self._command_of(token, prepared, transaction, ahead)
             if sent is not None:
@@ -400,22 +402,34 @@ class Replication:
             self.log.early.drop(ahead)
         return transaction_command(token, prepared, transaction.builds)
 
-    def _prepare_spilled(
+    def _load_spilled(
+        self, transaction: Transaction, rows: OutgoingRows, ahead: early_data.SentAhead | None
+    ) -> early_data.SentAhead | None:
+        """Below feature level 3, read spilled rows into memory, and return the early data that replaces `ahead`."""
+        early = self.log.early
+        if (size := rows.size()) > COMMAND_LIMIT + (0 if early is None else early_data.KEPT_BYTES):
+            raise too_large(size)
+        for store, writes in rows.tables.items():
+            transaction.by_table[store].writes = dict(writes.items())
+        if early is None:
+            return None
+        early.drop(ahead)
+        try:
+            early.after_statement(transaction)
+        except BaseException:
+            early.drop(early.take(transaction))
+            raise
+        return early.take(transaction)
+
+    def _prepare_staged(
         self, token: bytes, transaction: Transaction, rows: OutgoingRows, ahead: early_data.SentAhead | None
     ) -> tuple[PreparedCommit, bytes]:
         """The parts precede the origin's checks, so that few entries lie between those and certification."""
-        announce = partial(self._prepared.__setitem__, token)
         if self.log.early is not None:
             self.log.early.drop(ahead)
-        if not self._may_stage(activates=True):
-            if (size := sum(map(len, rows.batches()))) > COMMAND_LIMIT:
-                raise too_large(size)
-            prepared = self._engine.prepare_commit(transaction, announce)
-            load_spilled_rows(prepared.write_set)
-            return prepared, transaction_command(token, prepared, transaction.builds)
         self._engine.sends_keys = True
         self._stages.send_rows(token, transaction, rows)
-        prepared = self._engine.prepare_commit(transaction, announce)
+        prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
         return prepared, staged_command(token, prepared, transaction.builds, rows)
 
     def _may_stage(self, activates: bool) -> bool:

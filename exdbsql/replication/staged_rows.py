@@ -58,11 +58,16 @@ class OutgoingRows:
         self._indexes = {store: store.functional_indexes for store in self.tables}
         self._outlines: dict[int, tuple[KeyRange, bool]] = {}
 
+    def size(self) -> int:
+        """Return the bytes that the keys and rows would take in a single entry."""
+        batches = (batch for writes in self.tables.values() for batch in writes.batches())
+        return sum(len(pack([*batch, *batch.values()])) for batch in batches)
+
     def parts(self) -> Iterator[bytes]:
         """Yield the parts in the order of their numbers."""
         yield pack(dictionary_to_wire(self._dictionary))
         batches: list[bytes] = []
-        for batch in self.batches():
+        for batch in self._batches():
             batches.append(batch)
             if sum(map(len, batches)) >= PART_BYTES:
                 yield pack(batches)
@@ -70,7 +75,7 @@ class OutgoingRows:
         if batches:
             yield pack(batches)
 
-    def batches(self) -> Iterator[bytes]:
+    def _batches(self) -> Iterator[bytes]:
         """Yield the encoded batches of all tables."""
         for store, writes in self.tables.items():
             keys, has_claims = KeyRange(), any(index.is_constraint for index in store.functional_indexes)
@@ -98,13 +103,6 @@ class OutgoingRows:
         tables = tuple(map(_without_spilled_rows, write_set.tables))
         rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers)
         return rest.to_bytes(), [[table_id, *keys, deletes] for table_id, (keys, deletes) in self._outlines.items()]
-
-
-def load_spilled_rows(write_set: WriteSet) -> None:
-    """Below feature level 3, bring the rows of a prepared commit into memory for one entry."""
-    for table in write_set.tables:
-        if isinstance(table.rows, SpilledWrites):
-            table.rows, table.keys = dict(table.rows.items()), None
 
 
 def _without_spilled_rows(table: TableWrites) -> TableWrites:

@@ -256,8 +256,17 @@ class ReplicatedStateMachine:
         return write_set
 
     def has_stages(self) -> bool:
-        """Whether a large commit is under way, whose checks and last entry may take long."""
+        """Whether a large commit is under way."""
         return bool(self.stages.by_id)
+
+    def expects_long(self) -> bool:
+        """Whether even a short entry may take long, because it ends a large commit or the move of a table."""
+        return bool(self.stages.by_id) or self._engine.placement.is_moving
+
+    def is_brief(self, command: bytes) -> bool:
+        """Whether a command takes time only in proportion to its size. DDL and staged commits do not."""
+        is_plain = command.startswith(_TRANSACTION) or command.startswith(_SEQUENCE_KINDS, 1)
+        return is_plain and not self._engine.placement.is_moving
 
     def _apply_notifying(self, index: int, origin: Origin, command: bytes, sent: Sent) -> object:
         outcome = self.apply(index, origin, command)
@@ -341,11 +350,6 @@ class ReplicatedStateMachine:
             return self._engine.dictionary.difference(with_room(partial(_dictionary_of, other)), sides)
         except Error as error:
             return [f"the other node's dictionary cannot be read: {error.message}"]
-
-
-def is_brief(command: bytes) -> bool:
-    """Whether applying a command takes time only in proportion to its size. That of DDL or of staged parts does not."""
-    return command.startswith(_TRANSACTION) or command.startswith(_SEQUENCE_KINDS, 1)
 
 
 def transaction_command(token: bytes, prepared: PreparedCommit, builds: Builds | None = None) -> bytes:

@@ -9,15 +9,18 @@ from functools import partial
 
 import pytest
 
+from exdbsql import EARLY_DATA_SEND
 from exdbsql.cluster.host.keep_alive import KeepAlive
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.placement import settings
+from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.replication import replicator, stage_sender, staged_rows
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
 from waiting import DEADLINE_S, eventually
 
@@ -134,6 +137,17 @@ def test_constraints_hold_against_a_commit_that_overtakes(made, monkeypatch, riv
     assert count(made, "child") == 0
 
 
+def test_a_commit_that_rebuilds_a_table_conflicts_with_a_load_that_overtakes(made):
+    engine = made.databases[1].engine
+    transaction = engine.begin()  # It takes no locks.
+    transaction.write(engine.table("t"), {7: (7, "short")})
+    transaction.execute_ddl(*parse_ddl("ALTER TABLE t ADD extra integer DEFAULT 1"))
+    command = transaction_command(bytes(16), engine.prepare_commit(transaction))
+    made.connect(0).execute(LOAD)
+    assert made.node(1).submit(command).sqlstate == "40001"
+    assert everywhere(made, "SELECT * FROM t WHERE id = 7") == (7, "name 7")
+
+
 def test_a_cancelled_commit_is_discarded(made, monkeypatch):
     con, other = made.connect(0), made.connect(0)
     with paused_load(made, monkeypatch, con) as load:
@@ -229,3 +243,33 @@ def test_the_limit_stays_below_feature_level_3(made, monkeypatch):
     assert caught.value.sqlstate == "54000"
     con.execute(LOAD)
     assert count(made) == ROWS
+
+
+def test_early_data_exceeds_the_limit_below_feature_level_3(tmp_path, monkeypatch):
+    monkeypatch.setattr(replicator, "STAGED_COMMITS", 99)
+    monkeypatch.setattr(replicator, "COMMAND_LIMIT", 5000)
+    monkeypatch.setattr("exdbsql.cluster.host.node.COMMAND_LIMIT", 5000)
+    monkeypatch.setattr("exdbsql.replication.early_data.PART_BYTES", 2000)
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=100_000))
+    with nodes(tmp_path, mode_mask=EARLY_DATA_SEND) as made:
+        con, parts = made.connect(0), made.databases[0].replication.log._parts
+        con.execute("BEGIN")
+        con.execute(f"{LOAD} WHERE i <= 110")
+        eventually(lambda: len(parts) == 1)
+        for text in (f"{LOAD} WHERE i > 110", "DELETE FROM t WHERE id = 1", "COMMIT"):
+            con.execute(text)
+        assert count(made) == ROWS - 1
+        assert not parts
+
+
+def test_a_short_entry_that_finishes_a_move_keeps_the_heartbeats(tmp_path, monkeypatch):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(budget=100_000))
+    monkeypatch.setattr(Placement, "_move_all", lambda _: None)  # The thread makes no progress.
+    with nodes(tmp_path, ranks=(1,), is_disk=True) as made:
+        con, engine, pulsed = made.connect(0), made.databases[0].engine, threading.Event()
+        move_now, made.node(0)._machine.strand.pulse = engine.placement.move_now, pulsed.set
+        seen = []
+        engine.placement.move_now = lambda one: (pulsed.clear(), seen.append(pulsed.wait(DEADLINE_S)), move_now(one))
+        for key in range(20):
+            con.execute(f"INSERT INTO t VALUES ({key}, '{key}' || repeat('x', 10000))")
+        assert seen == [True] and engine.table("t").is_on_disk
