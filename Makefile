@@ -17,13 +17,14 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo check test lint types layers unit test-slow test-matrix test-threads install-clients test-clients test-applications test-integrations conformance compiled test-compiled soak bench bench-cluster clean help
+.PHONY: demo check test lint types layers unit test-slow test-disk test-matrix test-threads install-clients test-clients test-applications test-integrations conformance compiled test-compiled soak bench bench-cluster clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
 	@echo "make check          run lint, type checks, import contracts and a subset of the tests"
 	@echo "make test           run lint, type checks, import contracts and all tests except the slow and soak tests"
 	@echo "make test-slow      run the tests that are too slow for make test; CI runs them too"
+	@echo "make test-disk      SQL cases, differential tests, schedules and crash tests with every table on disk"
 	@echo "make test-matrix    compare all operators and type pairs with the PostgreSQL in EXDBSQL_POSTGRESQL"
 	@echo "make test-threads   run the threading and cancellation tests; PYTHON and VENV select the interpreter"
 	@echo "make test-clients   run PostgreSQL's clients against three nodes; needs psql, pgbench, npm, Java and JDBC"
@@ -84,6 +85,10 @@ unit: $(INSTALLED)
 test-slow: $(INSTALLED)
 	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m slow $(PROCESS_TESTS:%=--ignore %)
 	$(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal $(PROCESS_TESTS)
+
+test-disk: $(INSTALLED)
+	EXDBSQL_TEST_STORAGE=disk $(BIN)/python -m pytest -q -n $(WORKERS) --dist worksteal -m "not slow" \
+		tests/differential tests/schedules tests/isolation tests/disk_faults
 
 test-matrix: $(INSTALLED)
 	@test -n "$$EXDBSQL_POSTGRESQL" || { echo "set EXDBSQL_POSTGRESQL to the connection string of a PostgreSQL server"; exit 1; }

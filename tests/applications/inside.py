@@ -15,9 +15,10 @@ from tests.applications.replay import LOG_SETTINGS, replay
 @contextmanager
 def exdbsql(folder):
     shutil.rmtree(folder / "nodes", ignore_errors=True)
+    cluster = LocalCluster.create(folder / "nodes")
     if os.environ.get("EXDBSQL_TEST_STORAGE") == "disk":
-        os.environ.update(EXDBSQL_DATABASE_STORAGE="disk", EXDBSQL_DATABASE_DISK_CACHE="1MB")
-    with LocalCluster.create(folder / "nodes") as cluster:
+        cluster.environment.update(EXDBSQL_DATABASE_STORAGE="disk", EXDBSQL_DATABASE_DISK_CACHE="1MB")
+    with cluster:
         yield cluster.urls
 
 
