@@ -21,6 +21,7 @@ from typing import Final
 from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.disk.garbage import WORTH_BYTES, Usage
 from exdbsql.engine.disk.key_space import BATCH_KEYS, PREFIX_BYTES, Claim, KeySpace, prefix_of
+from exdbsql.engine.disk.range_cache import RangeCache
 from exdbsql.engine.disk.rocks import Cursor, Rocks, buffer_bytes
 from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, list_files, restore_files
 from exdbsql.engine.disk.ticker import Ticker
@@ -44,7 +45,7 @@ class Disk:
 
     Attributes:
         folder: the working folder, which is emptied on opening and removed on closing. None selects a temporary one.
-        memory_bytes: for caches and write buffers. RocksDB gets half, and decoded rows get the rest.
+        memory_bytes: for caches and write buffers. RocksDB gets half, key ranges an eighth, and decoded rows the rest.
         is_open: whether anything has used the disk.
         work_s: estimates the time to repeat all writes so far.
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
@@ -57,6 +58,7 @@ class Disk:
         self.work_s = 0.0
         self.is_committing: Callable[[], bool] = lambda: False
         self.failure: DiskError | None = None
+        self.ranges = RangeCache()
         self._lock = new_reentrant_lock()
         self._numbers = count(1)
         self._claims: dict[weakref.ref[Claim], int] = {}
@@ -95,6 +97,7 @@ class Disk:
         self._rocks = Rocks(self._files, self.memory_bytes // 2, any(map(Path.is_symlink, self._files.iterdir())))
         self._remove.detach()
         self._remove = weakref.finalize(self, _remove, self._files, self._process, self._rocks)
+        self.ranges.capacity = self.memory_bytes // 8
         self.is_open = True
         atexit.register(self._close_at_exit)  # no thread may be inside RocksDB when the interpreter ends
         for ticker in self._tickers:
@@ -190,6 +193,7 @@ class Disk:
             while self._released:
                 if (usage := self._usage.get(number := self._claims.get(self._released[0], 0))) and usage.size:
                     self._delete(number, number + 1, usage.size)
+                self.ranges.evict(number)
                 self._usage.pop(self._claims.pop(self._released.popleft(), 0), None)
 
     def drop_unclaimed(self) -> None:

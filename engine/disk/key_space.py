@@ -4,7 +4,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.disk.rocks import BATCH_BYTES, Cursor
+from exdbsql.engine.disk.range_cache import Batch
+from exdbsql.engine.disk.rocks import Cursor
+from exdbsql.schema.base.locks import new_lock
 
 if TYPE_CHECKING:
     from exdbsql.engine.disk.disk import Disk
@@ -16,8 +18,6 @@ _WRITTEN_AT_ONCE: Final = 2048
 _FEW_KEYS: Final = 32
 """A read of more keys releases the GIL."""
 
-Batch = tuple[list[bytes], list[bytes]]
-
 
 def prefix_of(number: int) -> bytes:
     """Return the bytes with which the keys of a space begin."""
@@ -25,9 +25,12 @@ def prefix_of(number: int) -> bytes:
 
 
 class Claim:
-    """Keeps a key space from being deleted. All its handles share one."""
+    """Keeps a key space from being deleted. All its handles share one, with the lock for its cached ranges."""
 
-    __slots__ = ("__weakref__",)
+    __slots__ = ("__weakref__", "lock")
+
+    def __init__(self) -> None:
+        self.lock = new_lock()
 
 
 class KeySpace:
@@ -81,6 +84,20 @@ class KeySpace:
         cursor = self._frozen or self.disk.rocks.cursor(start, stop)
         return (self._frozen or cursor).read(start, stop, reverse, count, PREFIX_BYTES)
 
+    def read_cached(self, start: bytes, stop: bytes, reverse: bool, count: int) -> Batch:
+        """Like `read`, for a range that is likely to be read again (:mod:`.range_cache`)."""
+        disk = self.disk
+        if self._frozen is None and start < stop and count > 0 and disk.failure is None:
+            with self._claim.lock:
+                batch = disk.ranges.read(self.number, self._read_newest, start, stop, reverse, count)
+            if self._frozen is None:
+                return batch
+        return self.read(start, stop, reverse, count)
+
+    def _read_newest(self, start: bytes, stop: bytes, reverse: bool, count: int) -> Batch:
+        start, stop = self._prefix + start, self._prefix + stop
+        return self.disk.rocks.cursor(start, stop).read(start, stop, reverse, count, PREFIX_BYTES)
+
     def batches(self, start: bytes = b"", stop: bytes | None = None, count: int = BATCH_KEYS) -> Iterator[Batch]:
         """Yield a range in ascending batches. Unless the handle is frozen, each sees the writes before it."""
         while (batch := self.read(start, stop, False, count))[0]:
@@ -92,7 +109,13 @@ class KeySpace:
         assert self._frozen is None, "a frozen key space takes no writes"
         rest = iter(pairs)
         while some := list(islice(rest, _WRITTEN_AT_ONCE)):
-            self.disk.write(self.number, some)
+            try:
+                self.disk.write(self.number, some)
+                with self._claim.lock:
+                    self.disk.ranges.write(self.number, some)
+            except BaseException:
+                self.disk.ranges.evict(self.number)
+                raise
 
     def pinned(self) -> "KeySpace":
         """Return a frozen handle of the present state."""
@@ -104,8 +127,3 @@ class KeySpace:
         """Freeze this handle, and return one that takes the later writes."""
         self._frozen = self.pinned()._frozen
         return KeySpace(self.disk, self.number, self._claim)
-
-
-def is_last(batch: Batch, count: int) -> bool:
-    """Whether a result of `KeySpace.read` has certainly reached the end of its range."""
-    return len(batch[0]) < count and sum(map(len, batch[1])) < BATCH_BYTES

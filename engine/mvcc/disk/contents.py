@@ -9,8 +9,8 @@ returns a successor that takes the change.
 
 from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from copy import copy
-from itertools import compress
-from operator import is_not
+from itertools import compress, filterfalse
+from operator import is_not, itemgetter, not_
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
@@ -33,8 +33,9 @@ from exdbsql.engine.mvcc.versions import Key, Row, row_before
 from exdbsql.schema.types.key_encoding import encode_key
 
 _CACHE_ENTRY_BYTES: Final = 120
-_CACHED_AT_ONCE: Final = 256
-"""A read of more rows is part of a scan, and does not fill the cache."""
+_DECODED_GROWTH: Final = 8
+"""A decoded row is about so many times as large as a stored one."""
+_SMALL_SHARE: Final = 4
 
 _Change = tuple[bytes, Key, Row | None, Row | None]
 """The stored key, the key, the old row and the new row."""
@@ -121,23 +122,42 @@ class Contents:
         cache.shared.reads += 1
         return item
 
-    def items(self, stored_keys: Sequence[bytes]) -> list[Item | None]:
+    def items(self, stored_keys: Sequence[bytes]) -> list[Any]:
         """Return the result of `item` for each stored key."""
+        if len(stored_keys) == 1:
+            return [self.item(stored_keys[0])]
+        return self.cached_items(stored_keys, None, self.cache.writes)
+
+    def cached_items(self, stored_keys: Sequence[bytes], datas: list[bytes] | None, writes: int) -> list[Any]:
+        """Like `items`. `datas` has the stored rows if they were read already, after the cache's `writes` was noted."""
         cache = self.cache
         items = list(map(cache.young.get, stored_keys))
-        if None not in items:
+        if all(items):
             cache.shared.reads += len(items)
             return items
-        if len(items) <= _CACHED_AT_ONCE:
-            return list(map(self.item, stored_keys))
-        missing = [at for at, item in enumerate(items) if item is None]
-        datas = self.rows.get_many([stored_keys[at] for at in missing])
+        missing = list(compress(stored_keys, map(not_, items)))
+        found = {key: item for key in missing if (item := cache.old.get(key))} if cache.old else {}
+        missing = list(filterfalse(found.__contains__, missing))
+        if datas is None:
+            datas = self.rows.get_many(missing)
+        elif len(missing) < len(datas):
+            datas = list(map(dict(zip(stored_keys, datas, strict=True)).__getitem__, missing))
         keys, rows = self.layouts.decode_many(list(filter(None, datas)))
-        for at, item in zip(compress(missing, datas), zip(keys, rows, strict=True), strict=True):
-            items[at] = item
+        found.update(zip(compress(missing, datas), zip(keys, rows, strict=True), strict=True))
         cache.shared.reads += len(items) - len(missing) + len(keys)
         cache.shared.misses += len(keys)
-        return items
+        if not found:
+            return items
+        size = sum(map(self._size_of, map(itemgetter(1), found.values()))) + _CACHE_ENTRY_BYTES * len(found)
+        if size * _SMALL_SHARE <= cache.shared.capacity:
+            cache.keep(found, size, writes)
+        return list(map(found.get, stored_keys, items))
+
+    @property
+    def is_small(self) -> bool:
+        """Whether a scan may fill the caches. As in PostgreSQL, the table must fit into a quarter of the row cache."""
+        size = self.row_bytes * _DECODED_GROWTH + self.versions.count * _CACHE_ENTRY_BYTES
+        return size * _SMALL_SHARE <= self.cache.shared.capacity
 
     @property
     def batch_rows(self) -> int:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from weakref import ref
 
 from exdbsql.engine.mvcc.disk.contents import Contents
-from exdbsql.engine.mvcc.disk.entry_keys import encode_bounds, entry_keys
+from exdbsql.engine.mvcc.disk.entry_keys import END, encode_bounds, entry_keys
 from exdbsql.engine.mvcc.disk.index_reads import bounds_of
 from exdbsql.engine.mvcc.estimates import own_in_range, own_with_value, positions
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
@@ -39,7 +39,7 @@ def _remembered(contents: Contents, name: object, make: Callable[[], T]) -> T:
 def _sampled(contents: Contents, size: int) -> Iterator[tuple[bytes, Row]]:
     keys = sorted(contents.sample.keys.copy())
     if len(keys) < min(_FEW_SAMPLED, contents.versions.count):  # The table has shrunk, or its keys are long.
-        keys = contents.rows.read()[0]
+        keys = contents.rows.read_cached(b"", END, False, contents.batch_rows)[0]
     for at in positions(len(keys), min(size, 2 * contents.batch_rows)):
         if (data := contents.rows.get(keys[at])) is not None:
             yield keys[at], contents.layouts.decode(data)[1]
@@ -68,7 +68,7 @@ def _between(contents: Contents, index: Index, start: bytes, stop: bytes) -> int
     estimate = hits * contents.versions.count // rows
     if hits >= _ENOUGH_HITS:
         return estimate
-    count = len(contents.space_of(index).read(start, stop, False, _COUNTED)[0])
+    count = len(contents.space_of(index).read_cached(start, stop, False, _COUNTED)[0])
     return count if count < _COUNTED else max(count, estimate)
 
 

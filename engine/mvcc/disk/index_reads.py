@@ -55,7 +55,7 @@ def may_contain(store: "DiskStore", index: Index, values: Collection[Any], snaps
             store.changed_keys(snapshot, values)
         )
     space = contents.space_of(index)
-    return any(space.read(*bounds_of(index, value), False, 1)[0] for value in values) or store.changed_at > snapshot
+    return any(space.read_cached(*bounds_of(index, value), False, 1)[0] for value in values) or store.changed_at > snapshot
 
 
 def seek(store: "DiskStore", view: View, index: Index, value: Any, with_keys: bool) -> Iterator[Any] | list[Any]:

@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 from itertools import compress
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-from exdbsql.engine.disk.key_space import is_last
+from exdbsql.engine.disk.range_cache import is_last
 from exdbsql.engine.mvcc.batches import GROWTH
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.layouts import Columns
@@ -52,12 +52,14 @@ def _newest(
     contents: Contents, index: Index | None, bounds: tuple[bytes, bytes], reverse: bool, size: int, columns: Columns
 ) -> Stretch:
     space = contents.rows if index is None else contents.space_of(index)
-    entries, values = batch = space.read(*bounds, reverse, size)
+    is_cached = index is not None or size < contents.batch_rows or contents.is_small
+    writes = contents.cache.writes
+    entries, values = batch = (space.read_cached if is_cached else space.read)(*bounds, reverse, size)
     rest = None if is_last(batch, size) else beyond(entries[-1], reverse)
-    if index is None:
+    if not is_cached:
         return Stretch(entries, *contents.layouts.decode_many(values, columns), rest)
-    items: list[Any] = contents.items(values)
-    if None in items:  # a concurrent commit
+    items = contents.cached_items(entries, values, writes) if index is None else contents.items(values)
+    if not all(items):  # a concurrent commit
         entries, items = list(compress(entries, items)), list(filter(None, items))
     return Stretch(entries, [key for key, _ in items], [row for _, row in items], rest)
 

@@ -1,7 +1,7 @@
 """A bounded cache of decoded rows, which the tables of one disk share.
 
 Each table has a young and an old dict. A read or a commit puts its row into the young one. When the young dicts fill half
-of the budget, they replace the old ones. That approximates LRU without work for most hits. Scans bypass the cache.
+of the budget, they replace the old ones. That approximates LRU without work for most hits. Scans of large tables bypass it.
 """
 
 from collections.abc import Mapping
@@ -34,7 +34,7 @@ _CACHES: Final[WeakKeyDictionary[Disk, RowCache]] = WeakKeyDictionary()
 
 def cache_of(disk: Disk) -> RowCache:
     """Return the cache of a disk."""
-    return _CACHES.get(disk) or _CACHES.setdefault(disk, RowCache(disk.memory_bytes // 2))
+    return _CACHES.get(disk) or _CACHES.setdefault(disk, RowCache(disk.memory_bytes * 3 // 8))
 
 
 class CachedRows:

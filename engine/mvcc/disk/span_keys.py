@@ -11,7 +11,8 @@ An entry is a prefix, the depth, both ends, the length of the high end and the r
 from collections.abc import Iterator
 from typing import Final
 
-from exdbsql.engine.disk.key_space import BATCH_KEYS, Batch, KeySpace, is_last
+from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
+from exdbsql.engine.disk.range_cache import Batch, is_last
 from exdbsql.schema.base.preemption import give_way
 
 _COMPARED_BYTES: Final = 120

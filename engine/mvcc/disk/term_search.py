@@ -11,7 +11,8 @@ from itertools import chain, compress, islice
 from operator import attrgetter
 from typing import Final
 
-from exdbsql.engine.disk.key_space import KeySpace, is_last
+from exdbsql.engine.disk.key_space import KeySpace
+from exdbsql.engine.disk.range_cache import is_last
 from exdbsql.engine.mvcc.disk.entry_keys import END
 from exdbsql.engine.mvcc.disk.search_keys import SPANS
 from exdbsql.engine.mvcc.disk.span_keys import overlapping, read_range
