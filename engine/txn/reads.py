@@ -288,7 +288,7 @@ class Reads(View):
     @staticmethod
     def _is_frequent(index: Index, prefix: Any) -> bool:
         """Whether a group is one column value of so many rows that a table scan finds them faster than the index."""
-        if index.is_computed or len(prefix) > 1:
+        if index.is_computed or len(prefix) > 1 or index.store.is_on_disk:
             return False
         count = index.store.count_short(index, prefix[0], None, None, NEWEST, ()) or 0
         return count > _LARGE_BUCKET and count * _INDEX_ROW_COST > index.store.count()

@@ -1,14 +1,14 @@
 """Lookups and ordered scans in the indexes of a table on disk, merged with the reader's own writes."""
 
-from collections.abc import Collection, Iterator
-from itertools import chain, islice
-from operator import itemgetter
+from collections.abc import Callable, Collection, Iterator
+from itertools import chain, compress
+from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, Any, Final
 from weakref import ref
 
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.disk.entry_keys import END, NULL_HIGH, Resumption, encode_bounds, encode_value
-from exdbsql.engine.mvcc.disk.ranges import beyond, stretches
+from exdbsql.engine.mvcc.disk.ranges import Stretch, beyond, stretches
 from exdbsql.engine.mvcc.entries import keys_of_bucket
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.overlay import Overlay
@@ -24,6 +24,7 @@ _Found = tuple[bytes, Key, Any]
 _position: Final = itemgetter(0)
 _item: Final = itemgetter(1, 2)
 _row: Final = itemgetter(2)
+_rows: Final[Callable[[Stretch], list[Any]]] = attrgetter("rows")
 
 
 def bounds_of(index: Index, value: Any) -> tuple[bytes, bytes]:
@@ -61,11 +62,20 @@ def may_contain(store: "DiskStore", index: Index, values: Collection[Any], snaps
 def seek(store: "DiskStore", view: View, index: Index, value: Any, with_keys: bool) -> Iterator[Any] | list[Any]:
     """See `Storage.seek`. Few rows come as a list, and many are read on demand."""
     overlay = view.by_table.get(store)
-    rest = _committed(store, view, index, bounds_of(index, value), False, FIRST_BATCH)
-    first = list(islice(rest, FIRST_BATCH))
-    own = [] if overlay is None else [(END, key, overlay.writes[key]) for key in overlay.own_keys(index, value)]
-    result = _item if with_keys else _row
-    return list(map(result, first + own)) if len(first) < FIRST_BATCH else map(result, chain(first, rest, own))
+    parts = _committed(store, view, index, bounds_of(index, value), False, FIRST_BATCH)
+    result, first = _items if with_keys else _rows, next(parts)
+    own: list[Any] = []
+    if overlay is not None:
+        writes = overlay.writes
+        own = [(key, writes[key]) if with_keys else writes[key] for key in overlay.own_keys(index, value)]
+    found = result(first)
+    while first.rest is not None and len(found) < FIRST_BATCH:
+        found += result(first := next(parts))
+    return found + own if first.rest is None else chain(found, chain.from_iterable(map(result, parts)), own)
+
+
+def _items(stretch: Stretch) -> list[Any]:
+    return list(zip(stretch.keys, stretch.rows, strict=True))
 
 
 def read_range(
@@ -81,7 +91,12 @@ def read_range(
 ) -> tuple[list[Any], Bound]:
     """See `Storage.read_range`. A batch may end among the committed rows of one value."""
     bounds = encode_bounds(index, far, near) if reverse else encode_bounds(index, near, far)
-    found = list(islice(_committed(store, view, index, bounds, reverse, size), size))
+    found: list[_Found] = []
+    for entries, keys, rows, _ in _committed(store, view, index, bounds, reverse, size):
+        found += zip(entries, keys, rows, strict=True)
+        if len(found) >= size:
+            del found[size:]
+            break
     if (overlay := view.by_table.get(store)) is not None:
         own = _own(overlay, index, near, far, reverse, size + 1)
         found += [one for one in own if bounds[0] <= one[0] < bounds[1]]
@@ -104,23 +119,27 @@ def _own(overlay: Overlay, index: Index, near: Bound, far: Bound, reverse: bool,
 
 def _committed(
     store: "DiskStore", view: View, index: Index, bounds: tuple[bytes, bytes], reverse: bool, size: int
-) -> Iterator[_Found]:
-    """Iterate over the rows of the snapshot that the reader has not written.
-
-    `Overlay.skips` remembers where the written rows at the start of the range end.
-    """
+) -> Iterator[Stretch]:
+    """Iterate over the rows of the snapshot that the reader has not written."""
     snapshot, overlay = view.snapshot, view.by_table.get(store)
-    skips = overlay.skips if overlay is not None and overlay.indexed else {}
+    if overlay is None:
+        return stretches(store._contents.at(snapshot), index, snapshot, bounds, size, reverse)
+    return _unwritten(store, snapshot, overlay, index, bounds, reverse, size)
+
+
+def _unwritten(
+    store: "DiskStore", snapshot: int, overlay: Overlay, index: Index, bounds: tuple[bytes, bytes], reverse: bool, size: int
+) -> Iterator[Stretch]:
+    """`Overlay.skips` remembers where the written rows at the start of the range end."""
+    skips = overlay.skips if overlay.indexed else {}
     origin = (index, bounds, reverse, min(store.changed_at, snapshot))
     bounds, is_at_start = skips.get(origin, bounds), True
-    for stretch in stretches(store._contents.at(snapshot), index, snapshot, bounds, size, reverse):
-        found = list(zip(stretch.entries, stretch.keys, stretch.rows, strict=True))
-        if overlay is not None:
-            found = [one for one in found if one[1] not in overlay.writes]
-            is_at_start = is_at_start and not found
-            if is_at_start and stretch.rest is not None:
-                skips[origin] = (bounds[0], stretch.rest) if reverse else (stretch.rest, bounds[1])
-        yield from found
+    for entries, keys, rows, rest in stretches(store._contents.at(snapshot), index, snapshot, bounds, size, reverse):
+        kept = [key not in overlay.writes for key in keys]
+        is_at_start = is_at_start and not any(kept)
+        if is_at_start and rest is not None:
+            skips[origin] = (bounds[0], rest) if reverse else (rest, bounds[1])
+        yield Stretch([*compress(entries, kept)], [*compress(keys, kept)], [*compress(rows, kept)], rest)
 
 
 class Buckets:

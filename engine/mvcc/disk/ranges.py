@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from itertools import compress
 from typing import NamedTuple
 
+from exdbsql.engine.disk.key_space import BATCH_KEYS
 from exdbsql.engine.disk.range_cache import is_last
 from exdbsql.engine.mvcc.batches import GROWTH
 from exdbsql.engine.mvcc.disk.contents import Contents
@@ -31,16 +32,13 @@ def stretches(
     columns: Columns = None,
 ) -> Iterator[Stretch]:
     """Yield a range of an index, or of the table for None, in stretches that grow from `size` rows."""
-    index = None if index is None or index.is_primary else index
     while True:
-        size = min(size, contents.batch_rows)
-        stretch = _newest(contents, index, bounds, reverse, size, columns)
-        if contents.versions.latest > snapshot:
-            stretch = _at_snapshot(contents, index, snapshot, bounds, reverse, size, stretch)
+        stretch = read_stretch(contents, index, snapshot, bounds, size, reverse, columns)
         yield stretch
         if stretch.rest is None:
             return
-        bounds, size = (bounds[0], stretch.rest) if reverse else (stretch.rest, bounds[1]), size * GROWTH
+        bounds = (bounds[0], stretch.rest) if reverse else (stretch.rest, bounds[1])
+        size = min(size * GROWTH, BATCH_KEYS)
 
 
 def beyond(entry: bytes, reverse: bool) -> bytes:
@@ -48,20 +46,33 @@ def beyond(entry: bytes, reverse: bool) -> bytes:
     return entry if reverse else entry + b"\0"
 
 
-def _newest(
-    contents: Contents, index: Index | None, bounds: tuple[bytes, bytes], reverse: bool, size: int, columns: Columns
+def read_stretch(
+    contents: Contents,
+    index: Index | None,
+    snapshot: int,
+    bounds: tuple[bytes, bytes],
+    size: int,
+    reverse: bool = False,
+    columns: Columns = None,
 ) -> Stretch:
-    space = contents.rows if index is None else contents.space_of(index)
-    is_cached = index is not None or size < contents.batch_rows or contents.is_small
+    """Return the first of the `stretches`. Full batches of a large table belong to a scan, and bypass the caches."""
+    index = None if index is None or index.is_primary else index
+    space, is_cached = contents.rows if index is None else contents.space_of(index), True
+    if size > 1 and size >= (most := contents.batch_rows):
+        size, is_cached = most, index is not None or contents.is_small
     writes = contents.cache.writes
-    entries, values = batch = (space.read_cached if is_cached else space.read)(*bounds, reverse, size)
+    entries, values = batch = (space.read_cached if is_cached else space.read)(bounds[0], bounds[1], reverse, size)
     rest = None if is_last(batch, size) else beyond(entries[-1], reverse)
-    if not is_cached:
-        return Stretch(entries, *contents.layouts.decode_many(values, columns), rest)
-    items = contents.cached_items(entries, values, writes) if index is None else contents.items(values)
-    if not all(items):  # a concurrent commit
-        entries, items = list(compress(entries, items)), list(filter(None, items))
-    return Stretch(entries, [key for key, _ in items], [row for _, row in items], rest)
+    if is_cached:
+        items = contents.cached_items(entries, values, writes) if index is None else contents.items(values)
+        if not all(items):  # a concurrent commit
+            entries, items = list(compress(entries, items)), list(filter(None, items))
+        newest = Stretch(entries, [key for key, _ in items], [row for _, row in items], rest)
+    else:
+        newest = Stretch(entries, *contents.layouts.decode_many(values, columns), rest)
+    if contents.versions.latest > snapshot:
+        return _at_snapshot(contents, index, snapshot, bounds, reverse, size, newest)
+    return newest
 
 
 def _at_snapshot(

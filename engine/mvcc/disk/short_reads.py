@@ -1,0 +1,70 @@
+"""The short reads (:mod:`exdbsql.engine.mvcc.shortcuts`) of a table on disk. They decline if the reader has written to it."""
+
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.disk.range_cache import is_last
+from exdbsql.engine.mvcc.disk.entry_keys import encode_bounds
+from exdbsql.engine.mvcc.disk.index_reads import bounds_of
+from exdbsql.engine.mvcc.disk.ranges import read_stretch
+from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
+from exdbsql.engine.mvcc.keys import TOP
+from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.versions import Row
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.disk.store import DiskStore
+
+_MOST_COUNTED: Final = 4096
+"""A short read cannot be cancelled."""
+
+
+def read_short(
+    store: "DiskStore",
+    index: Index,
+    prefix: Any,
+    near: Bound,
+    far: Bound,
+    reverse: bool,
+    limit: int,
+    snapshot: int,
+    own: Any,
+) -> list[Row] | None:
+    """See `Shortcuts.read_short`."""
+    if store in own:
+        return None
+    bounds = _bounds(index, prefix, far, near) if reverse else _bounds(index, prefix, near, far)
+    return _first_rows(store, index, bounds, reverse, limit, snapshot)
+
+
+def seek_short(store: "DiskStore", index: Index, value: Any, limit: int, snapshot: int, own: Any) -> list[Row] | None:
+    """See `Shortcuts.seek_short`."""
+    return None if store in own else _first_rows(store, index, bounds_of(index, value), False, limit, snapshot)
+
+
+def count_short(
+    store: "DiskStore", index: Index, prefix: Any, start: Bound, stop: Bound, snapshot: int, own: Any
+) -> int | None:
+    """See `Shortcuts.count_short`."""
+    contents = store._contents
+    if store in own or store.changed_at > snapshot or contents.versions.latest > snapshot:
+        return None
+    batch = contents.space_of(index).read_cached(*_bounds(index, prefix, start, stop), False, _MOST_COUNTED)
+    return len(batch[0]) if is_last(batch, _MOST_COUNTED) and store.changed_at <= snapshot else None
+
+
+def _first_rows(
+    store: "DiskStore", index: Index, bounds: tuple[bytes, bytes], reverse: bool, limit: int, snapshot: int
+) -> list[Row] | None:
+    contents = store._contents
+    if store.changed_at > snapshot or limit < 1:
+        return None
+    _, _, rows, rest = read_stretch(contents, index, snapshot, bounds, limit, reverse)
+    return rows if (rest is None or len(rows) == limit) and store.changed_at <= snapshot else None
+
+
+def _bounds(index: Index, prefix: Any, start: Bound, stop: Bound) -> tuple[bytes, bytes]:
+    if prefix is not ALL_GROUPS:
+        head, is_scalar = (prefix,) if index.split == 1 else prefix, index.split == index.width - 1
+        start = (head + (start[:1] if is_scalar else start[0]), start[1]) if start else (head, False)
+        stop = (head + (stop[:1] if is_scalar else stop[0]), stop[1]) if stop else ((*head, TOP), False)
+    return encode_bounds(index, start, stop)
