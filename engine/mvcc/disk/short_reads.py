@@ -3,11 +3,13 @@
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.range_cache import is_last
+from exdbsql.engine.mvcc.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.disk.entry_keys import encode_bounds
 from exdbsql.engine.mvcc.disk.index_reads import bounds_of
 from exdbsql.engine.mvcc.disk.ranges import read_stretch
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import TOP
+from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.versions import Row
 
@@ -34,6 +36,17 @@ def read_short(
         return None
     bounds = _bounds(index, prefix, far, near) if reverse else _bounds(index, prefix, near, far)
     return _first_rows(store, index, bounds, reverse, limit, snapshot)
+
+
+def read_group(
+    store: "DiskStore", index: Index, values: Row, reverse: bool, limit: int | None, snapshot: int, own: Any
+) -> list[Row] | None:
+    """See `Shortcuts.read_group`."""
+    size = FIRST_BATCH if limit is None else limit
+    if store in own or size > SHORT_RANGE:
+        return None
+    found = _first_rows(store, index, bounds_of(index, values), reverse, size, snapshot)
+    return found if limit or found is None or len(found) < size else None
 
 
 def seek_short(store: "DiskStore", index: Index, value: Any, limit: int, snapshot: int, own: Any) -> list[Row] | None:
