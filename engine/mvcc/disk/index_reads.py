@@ -56,7 +56,9 @@ def may_contain(store: "DiskStore", index: Index, values: Collection[Any], snaps
             store.changed_keys(snapshot, values)
         )
     space = contents.space_of(index)
-    return any(space.read_cached(*bounds_of(index, value), False, 1)[0] for value in values) or store.changed_at > snapshot
+    return (
+        any(space.read_cached(*bounds_of(index, value), False, 1)[0] for value in values) or store.changed_at > snapshot
+    )
 
 
 def seek(store: "DiskStore", view: View, index: Index, value: Any, with_keys: bool) -> Iterator[Any] | list[Any]:
@@ -128,7 +130,13 @@ def _committed(
 
 
 def _unwritten(
-    store: "DiskStore", snapshot: int, overlay: Overlay, index: Index, bounds: tuple[bytes, bytes], reverse: bool, size: int
+    store: "DiskStore",
+    snapshot: int,
+    overlay: Overlay,
+    index: Index,
+    bounds: tuple[bytes, bytes],
+    reverse: bool,
+    size: int,
 ) -> Iterator[Stretch]:
     """`Overlay.skips` remembers where the written rows at the start of the range end."""
     skips = overlay.skips if overlay.indexed else {}

@@ -14,7 +14,7 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.disk import conflicts, estimates, index_reads, inverted_scan, successors
+from exdbsql.engine.mvcc.disk import conflicts, estimates, index_reads, inverted_scan, short_reads, successors
 from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild, DiskTableBuild
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.dots import move_dots
@@ -83,10 +83,10 @@ class DiskStore(TableStore):
     stored_bytes = estimates.stored_bytes
     scan_short = Shortcuts.scan_short
     first_keys = Shortcuts.first_keys
-    read_short = Shortcuts.read_short
-    read_group = Shortcuts.read_group
-    seek_short = Shortcuts.seek_short
-    count_short = Shortcuts.count_short
+    read_short = short_reads.read_short
+    read_group = short_reads.read_group
+    seek_short = short_reads.seek_short
+    count_short = short_reads.count_short
     list_keys = Shortcuts.list_keys
     cached_columns = Shortcuts.cached_columns
     cached_integers = Shortcuts.cached_integers

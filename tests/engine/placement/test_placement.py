@@ -55,7 +55,7 @@ def test_the_largest_table_moves_and_grows_beyond_the_limit(database, sql):
     assert sql("SELECT count(n), max(id) FROM large").fetchall() == [(15_000, 14_999)]
     before = database_status(database).disk
     for _ in range(3):
-        assert sql("SELECT n FROM large WHERE id = 9").fetchall() == [(2,)]
+        assert sql("SELECT n FROM large WHERE id = 7009").fetchall() == [(2,)]
     after = database_status(database).disk
     assert (after.cache_hits - before.cache_hits, after.cache_misses - before.cache_misses) == (2, 1)
 
