@@ -252,7 +252,7 @@ class Placement:
         return self._mover is not None
 
     def _start_mover(self) -> None:
-        if self._mover is None and not self._is_closed:
+        if not (self._is_closed or (self._mover and self._mover.is_alive())):  # An error may have ended it.
             self._mover = Thread(target=self._move_all, name="exdbsql-mover", daemon=True)
             self._mover.start()
 
