@@ -41,7 +41,7 @@ class CachedRows:
     """The newest rows of one table, by stored key.
 
     Attributes:
-        writes: counts the writes. A reader notes it before it reads, so that it cannot cache a replaced row.
+        writes: counts the finished writes. A reader notes it before it reads, so that it cannot cache a replaced row.
     """
 
     __slots__ = ("__weakref__", "old", "shared", "writes", "young")
@@ -63,16 +63,16 @@ class CachedRows:
     def replace(self, items: Mapping[bytes, Item | None], size: int) -> None:
         """Cache the rows that were just written. None stands for a deleted row."""
         with self.shared.lock:
-            self.writes += 1
             for stored_key in items if self.old else ():
                 self.old.pop(stored_key, None)
             self._add(items, size)
+            self.writes += 1
 
     def clear(self) -> None:
         """Evict all rows."""
         with self.shared.lock:
-            self.writes += 1
             self.young, self.old = {}, {}
+            self.writes += 1
 
     def _add(self, items: Mapping[bytes, Item | None], size: int) -> None:
         shared = self.shared
