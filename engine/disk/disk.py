@@ -62,6 +62,7 @@ class Disk:
         self._lock = new_reentrant_lock()
         self._numbers = count(1)
         self._claims: dict[weakref.ref[Claim], int] = {}
+        self._claim_of: weakref.WeakValueDictionary[int, Claim] = weakref.WeakValueDictionary()
         self._released: deque[weakref.ref[Claim]] = deque()
         self._usage: dict[int, Usage] = {}
         self._dropped: deque[Usage] = deque()
@@ -124,11 +125,12 @@ class Disk:
             return self.space(next(self._numbers))
 
     def space(self, number: int) -> KeySpace:
-        """Claim a key space of a restored copy, once."""
-        claim = Claim()
+        """Claim a key space of a restored copy. It may have several owners, such as two equal indexes."""
         with self._lock:
-            self._usage.setdefault(number, _usage_of(number))
-            self._claims[weakref.ref(claim, self._released.append)] = number
+            if (claim := self._claim_of.get(number)) is None:
+                claim = self._claim_of[number] = Claim()
+                self._usage.setdefault(number, _usage_of(number))
+                self._claims[weakref.ref(claim, self._released.append)] = number
         return KeySpace(self, number, claim)
 
     @property

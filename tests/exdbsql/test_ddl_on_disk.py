@@ -1,5 +1,6 @@
 """DDL on a large table on disk has the results that it has in memory, and keeps no memory for each row."""
 
+import gc
 import tracemalloc
 from contextlib import closing, contextmanager
 
@@ -207,3 +208,18 @@ def test_a_rewrite_runs_again_after_a_conflict_unless_the_client_has_written(mon
         else:
             with pytest.raises(exdbsql.ConflictError):
                 sql("COMMIT")
+
+
+@pytest.mark.parametrize("dropped", ["one", "two"])
+def test_equal_indexes_of_a_bulk_load_outlive_each_other(monkeypatch, tmp_path, dropped):
+    with connected(monkeypatch, "disk", tmp_path / "db") as sql:
+        create(sql, 0)
+        sql("CREATE INDEX one ON t (id)")
+        sql("CREATE INDEX two ON t (id)")
+        sql(LOAD.format(count=600, width=1))
+        sql.__self__._session._database.storage.write_checkpoint()
+    with connected(monkeypatch, "disk", tmp_path / "db") as sql:
+        sql(f"DROP INDEX {dropped}")
+        gc.collect()
+        sql.__self__._session._database.storage.write_checkpoint()
+        assert sql("SELECT few FROM t WHERE id = 9").fetchall() == [(2,)]
