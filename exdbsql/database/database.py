@@ -319,11 +319,11 @@ class Database:
             session.end(deadline - monotonic())
         if self.replication is not None:
             self.replication.close()
-        self.engine.close()
         if self.group_commit is not None:
             self.group_commit.close()
         if self.storage is not None:
-            self.storage.close()
+            self.storage.close()  # its last checkpoint begins a transaction
+        self.engine.close()
         self.engine.disk.close()
 
     def after_fork(self) -> None:

@@ -192,3 +192,12 @@ def test_rows_beyond_the_budget_are_recovered_within_it(tmp_path, monkeypatch, h
             assert count(con) == 1000
     finally:
         tracemalloc.stop()
+
+
+def test_closing_writes_a_checkpoint_that_is_due(tmp_path, monkeypatch, caplog):
+    with opened(tmp_path / "db") as (con, _):
+        fill(con, width=100)
+        monkeypatch.setattr("exdbsql.engine.durability.checkpoints.SMALL_LOG", 0)
+    assert "cannot write a checkpoint" not in caplog.text
+    with opened(tmp_path / "db") as (con, storage):
+        assert (storage.engine.disk.work_s, count(con)) == (0, ROWS)
