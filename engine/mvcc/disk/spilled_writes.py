@@ -32,6 +32,7 @@ from exdbsql.engine.mvcc.disk.spilled_entries import SpilledEntries, identity_of
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.keys import value_reader
+from exdbsql.engine.mvcc.memory import ROW_BYTES
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
@@ -47,6 +48,7 @@ if TYPE_CHECKING:
 
 PART_BYTES: Final = 256 << 10
 _PART_ROWS: Final = 2048
+_COPIED_BYTES: Final = 8 << 20
 _COUNTED: Final = 32
 _MOST_LISTED: Final = 100_000
 _payload: Final = itemgetter(slice(len(FIRST_TAG), None))
@@ -134,6 +136,11 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         if self.deletions:
             found.update(dict.fromkeys(compress(keys, self.deleted.get_many(stored))))
         return found
+
+    def prefetched(self, keys: Collection[Key]) -> Writes:
+        """Return a mapping with the writes of these keys. It is a copy in memory, unless that would be large."""
+        size = len(keys) * (ROW_BYTES + self.size // (self.row_count or 1))
+        return self.held(keys) if size <= _COPIED_BYTES else self
 
     def batches(self) -> Iterator[dict[Key, Row | None]]:
         """Yield all writes in batches of bounded rows and bytes."""

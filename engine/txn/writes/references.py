@@ -32,9 +32,8 @@ Child = tuple[Value, Key, Row]
 def check_references(txn: Transaction, store: TableStore, changed: Changed) -> None:
     """Check and lock the references that written rows did not have before."""
     for reference in txn.links.outgoing.get(store, ()) if changed else ():
-        read, writes = reference.child_value, txn.by_table[store].writes
-        if not isinstance(writes, dict):
-            writes = writes.held(changed)
+        read, own = reference.child_value, txn.by_table[store].writes
+        writes = own if isinstance(own, dict) else own.prefetched(changed)
         if not is_enforced(txn, store):
             unchecked = map(read, filter(None, map(writes.get, changed)))
             waive(txn, reference, _without_parent(txn, reference, unchecked) if txn.is_bulk else unchecked)

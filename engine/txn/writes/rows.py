@@ -102,7 +102,7 @@ def check_keys(txn: Transaction, store: TableStore, changed: Changed) -> None:
     deferred = txn.deferral.deferred_of(store) if store.deferrable_keys else ()
     for index in store.checked_indexes if changed else ():
         overlay, values = txn.by_table[store], {}
-        writes = overlay.writes if isinstance(overlay.writes, dict) else overlay.writes.held(changed)
+        writes = overlay.writes if isinstance(overlay.writes, dict) else overlay.writes.prefetched(changed)
         for key, old in changed.items():
             if preempted:
                 give_way()

@@ -240,3 +240,17 @@ def test_a_node_recovers_the_loads_of_its_own_tables(open_folder, tmp_path, kind
         cluster.start(0)
         cluster.ready()
         assert counts(cluster.connect(0)) == {1800}
+
+
+@pytest.mark.parametrize(
+    ("change", "sqlstate"), [("u = greatest(u, -1499) - 2000", "23505"), ("p = 2 + id / 1500", "23503")]
+)
+def test_the_checks_of_a_large_update_make_no_copy_of_its_rows(con, monkeypatch, change, sqlstate):
+    insert(con, 1, 1500)
+    sizes, held = [0], SpilledWrites.held
+    monkeypatch.setattr(spilled_writes, "_COPIED_BYTES", 30_000)
+    monkeypatch.setattr(SpilledWrites, "held", lambda writes, keys: sizes.append(len(keys)) or held(writes, keys))
+    with pytest.raises(exdbsql.IntegrityError) as caught:
+        con.execute(f"UPDATE t SET {change}")
+    assert caught.value.sqlstate == sqlstate
+    assert max(sizes) < 1500
