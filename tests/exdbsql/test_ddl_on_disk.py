@@ -223,3 +223,12 @@ def test_equal_indexes_of_a_bulk_load_outlive_each_other(monkeypatch, tmp_path, 
         gc.collect()
         sql.__self__._session._database.storage.write_checkpoint()
         assert sql("SELECT few FROM t WHERE id = 9").fetchall() == [(2,)]
+
+
+def test_a_transaction_writes_after_it_has_dropped_a_key_of_several_columns(monkeypatch):
+    with connected(monkeypatch, "disk") as sql:
+        create(sql, 3)
+        sql("ALTER TABLE t ADD PRIMARY KEY (few, id)")
+        for text in ("BEGIN", "ALTER TABLE t DROP CONSTRAINT t_pkey", "INSERT INTO t VALUES (1, 1)", "COMMIT"):
+            sql(text)
+        assert sql("SELECT id FROM t ORDER BY id").fetchall() == [(1,), (1,), (2,), (3,)]

@@ -5,7 +5,7 @@ that key. A value of several columns is the concatenation of its parts, so a pre
 Inverted indexes and EXCLUDE constraints have the entries of :mod:`.search_keys`.
 """
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.disk.search_keys import conflict_entries, postings
@@ -23,9 +23,9 @@ END: Final = b"\xff"
 """Sorts after every encoded value. With it, a prefix sorts after all keys that begin with the prefix."""
 
 
-def encode_parts(parts: Iterable[Any]) -> bytes:
-    """Encode a primary key of several columns."""
-    return b"".join(map(encode_key, parts))
+def encode_parts(key: Any) -> bytes:
+    """Encode a primary key of several columns. DDL also looks up keys of another form, which find no row."""
+    return b"".join(map(encode_key, key)) if isinstance(key, tuple) else encode_key(key)
 
 
 def encode_value(index: Index, value: Any) -> bytes:
