@@ -71,7 +71,7 @@ class Disk:
         self._remove: weakref.finalize[..., Disk] | None = None
         self._close_at_exit = partial(_close, weakref.ref(self))
         self._rocks: Rocks | None = None
-        self._files = Path()
+        self._files = self._saved = Path()
         self._process = 0
 
     @cached_property
@@ -263,7 +263,7 @@ class Disk:
         """
         with self._lock:
             assert self._rocks is None, "the disk is in use"
-            self._numbers = count(inventory.next_space)
+            self._numbers, self._saved = count(inventory.next_space), folder
             self._usage = {figures[0]: _usage_of(*figures) for figures in inventory.usage}
             self._open(folder, inventory.files, is_reader)
 
@@ -273,12 +273,16 @@ class Disk:
         return sum(size for name, size, _ in inventory.files if name.endswith(TABLE_FILE) and name not in current)
 
     def verify(self, progress: Callable[[int], object] = lambda done: None) -> None:
-        """Read all keys and values, which checks their checksums. `progress` receives the bytes of values so far."""
+        """Read all of a restored copy, which checks its checksums. `progress` receives the bytes of values so far."""
         start, stop, done = prefix_of(0), prefix_of(_LAST_NUMBER), 0
         cursor = self.rocks.cursor(start, stop)
-        while (batch := cursor.read(start, stop, False, BATCH_KEYS, 0))[0]:
-            start, done = batch[0][-1] + b"\0", done + sum(map(len, batch[1]))
-            progress(done)
+        try:
+            while (batch := cursor.read(start, stop, False, BATCH_KEYS, 0))[0]:
+                start, done = batch[0][-1] + b"\0", done + sum(map(len, batch[1]))
+                progress(done)
+        except DiskError as error:  # It names a link in the working folder.
+            message = error.message.replace(str(self._files), str(self._saved))
+            raise DiskError(message, sqlstate=error.sqlstate, hint=error.hint) from None
 
     def file_bytes(self) -> int:
         """Return the size of the current table files."""

@@ -52,6 +52,12 @@ _MATERIALIZED = (
 _MATERIALIZED_DETAILS = (
     ", pg_size_pretty(pg_table_size(c.oid)) AS size, coalesce(obj_description(c.oid, 'pg_class'), '') AS comment"
 )
+_STORAGE = (
+    f"SELECT {_SHOWN}, s.storage, pg_size_pretty(s.memory_bytes + s.disk_bytes) FROM {_RELATIONS} "
+    "JOIN jsonb_to_recordset(exdb_status()::jsonb -> 'tables') "
+    "AS s(database text, schema text, name text, storage text, memory_bytes bigint, disk_bytes bigint) "
+    "ON s.database = current_database() AND s.schema = nspname AND s.name = relname"
+)
 _SEQUENCES = _Kind(
     "sequence",
     f"SELECT {_SHOWN} AS sequence, data_type AS type, start_value AS start, increment_by AS increment, "
@@ -163,6 +169,15 @@ def list_tables(context: Context, argument: str) -> None:
     _list(context, _TABLES, argument)
 
 
+def list_stored_tables(context: Context, argument: str) -> None:
+    """``\\dt+ [PATTERN]``"""
+    listed = executor.execute(context, _TABLES.listing)
+    stored = {name: rest for name, *rest in context.link.execute(_STORAGE).rows}
+    shown = columns(*((one.name, one.type_name) for one in listed.columns or ()), ("storage", "text"), ("size", "text"))
+    rows = [(*row, *stored.get(row[0], (None, None))) for row in _matching_rows(context, listed, "table", argument)]
+    executor.show_rows(context, shown, rows)
+
+
 def list_indexes(context: Context, argument: str) -> None:
     """``\\di [PATTERN]``"""
     _list(context, _INDEXES, argument)
@@ -271,14 +286,20 @@ def _fits(pattern: str, name: str) -> bool:
 
 
 def _show_matching(context: Context, result: Result, what: str, pattern: str, missing: str = "") -> None:
-    """Write the rows of a listing whose name fits. `missing` is the noun for the error if none does."""
+    executor.show_rows(context, result.columns or (), _matching_rows(context, result, what, pattern, missing))
+
+
+def _matching_rows(
+    context: Context, result: Result, what: str, pattern: str, missing: str = ""
+) -> list[tuple[Any, ...]]:
+    """Return the rows of a listing whose name fits. `missing` is the noun for the error if none does."""
     place = column_of(result, what)
     wanted = set(_matching(context, _names(result, what), pattern or "*"))
     rows = [row for row in result.rows if row[place] in wanted]
     if pattern and not rows:
         missing = missing or (what if what in ("role", "schema") else "relation")
         raise CommandError(_not_found(pattern, _names(result, what), missing))
-    executor.show_rows(context, result.columns or (), rows)
+    return rows
 
 
 def _not_found(name: str, known: list[str], what: str = "relation") -> str:
@@ -359,7 +380,16 @@ def _index_text(definition: str, unique: bool) -> str:
 
 COMMANDS = (
     Command("d", "[NAME]", "describe an object, or list all objects", GROUP, describe, ("describe",), "relation"),
-    Command("dt", "[PATTERN]", "list tables, with * and ? in the pattern", GROUP, list_tables, ("tables",), "table"),
+    Command(
+        "dt",
+        "[PATTERN]",
+        "list tables, with * and ? in the pattern",
+        GROUP,
+        list_tables,
+        ("tables",),
+        "table",
+        run_verbose=list_stored_tables,
+    ),
     Command("di", "[PATTERN]", "list indexes", GROUP, list_indexes, ("indexes",), "index"),
     Command("dv", "[PATTERN]", "list views", GROUP, list_views, ("views",), "table"),
     Command(

@@ -1,5 +1,6 @@
 """Saved copies of the disk, the release of space, and forks."""
 
+import re
 import subprocess
 import sys
 from contextlib import closing
@@ -50,7 +51,7 @@ def test_damage_names_the_file(saved, disk, pattern, damage):
     file.write_bytes(data if damage == "flipped" else file.read_bytes()[:-1])
     if damage == "missing":
         file.unlink()
-    with pytest.raises(DiskError, match=file.name) as caught:
+    with pytest.raises(DiskError, match=re.escape(str(file))) as caught:
         disk.restore(*saved)
         disk.verify()
     assert caught.value.sqlstate == "XX001"

@@ -139,6 +139,14 @@ def test_roles_and_privileges(bench):
     assert "staff=r/exdb" in bench.written()
 
 
+def test_the_long_list_of_tables_has_place_and_size(bench):
+    bench.run("CREATE TABLE events WITH (storage = disk) AS SELECT repeat('x', 1000) FROM generate_series(1, 20);")
+    bench.written()
+    bench.run("\\dt+ ev*")
+    (line,) = (line for line in bench.written().splitlines() if "events" in line)
+    assert [word for word in line.split() if word.isalnum()] == ["events", "replicated", "1", "20", "disk", "20", "kB"]
+
+
 def test_the_list_of_everything_and_patterns(bench):
     bench.run("\\d")
     text = bench.written()
