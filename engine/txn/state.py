@@ -101,6 +101,7 @@ class EngineState:
     __slots__ = (
         *("__dict__", "__weakref__", "code", "commit_lock", "dictionary", "head", "in_force", "is_debug"),
         *("failure", "placement", "prune_wanted", "recent", "redo", "installing", "sequences", "snapshots", "unpruned"),
+        *("_closed", "disk", "in_cluster", "links", "memory_ceiling", "memory_limit", "memory_used", "row_ids"),
     )
 
     def __init__(
