@@ -7,6 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.api import open_durable, open_in_memory
+from exdbsql.engine.placement.settings import StorageSettings
 from logged_ddl import apply_ddl, apply_prepared, execute_ddl
 
 LIMIT = 500_000
@@ -74,7 +75,7 @@ def test_a_stored_database_over_its_limit_opens_and_shrinks(tmp_path):
     schema = exdbsql.load_dictionary("CREATE TABLE t (id integer PRIMARY KEY, v jsonb)")
     with open_durable("stored", schema, None, tmp_path, None, True) as db:
         write(connected(db), "many", "jsonb")
-    with open_durable("stored", schema, None, tmp_path, LIMIT, True) as db:
+    with open_durable("stored", schema, None, tmp_path, LIMIT, True, StorageSettings("memory")) as db:
         con = connected(db)
         assert con.execute("SELECT count(v) FROM t").fetchall() == [(50,)]
         with pytest.raises(exdbsql.OperationalError, match="exceeds the limit"):
@@ -82,6 +83,17 @@ def test_a_stored_database_over_its_limit_opens_and_shrinks(tmp_path):
         con.execute("DELETE FROM t WHERE id = 100")
         con.execute("ALTER TABLE t DROP v")
         con.execute("INSERT INTO t VALUES (1)")
+
+
+def test_a_stored_database_over_its_limit_grows_on_disk(tmp_path):
+    schema = exdbsql.load_dictionary("CREATE TABLE t (id integer PRIMARY KEY, v jsonb)")
+    with open_durable("stored", schema, None, tmp_path, None, True) as db:
+        write(connected(db), "many", "jsonb")
+    with open_durable("stored", schema, None, tmp_path, LIMIT, True) as db:
+        con = connected(db)
+        con.execute("INSERT INTO t VALUES (1, '1')")
+        assert con.execute("SELECT count(v) FROM t").fetchall() == [(51,)]
+        assert db.engine.table("t").is_on_disk
 
 
 def test_ddl_is_checked_before_the_cluster_log_and_never_when_applied(db):
