@@ -265,9 +265,11 @@ class Faults:
     def _force(self, node: SimNode) -> None:
         core = node.replica.core
         before = core.cluster if core.phase in IN_CLUSTER else 0
+        applied = core.applied
         told = node.replica.force_go_on()
         self.world.say(f"{node.id} is forced to go on: {told}")
         self.world.checks.forked(before, node)
+        self.world.meetings.forked(before, applied, core.cluster)
         self.world.turn(node)
 
     def lose_all_but_one(self) -> None:

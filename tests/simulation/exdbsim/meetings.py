@@ -73,6 +73,12 @@ class Meetings:
             if entry.kind == RECOVERY and entry.node_id == call[0] and entry.incarnation != call[1]:
                 raise Violation(f"{call} met at {index}, after its node had recovered at {place}")
 
+    def forked(self, before: int, applied: int, cluster: int) -> None:
+        """The meetings that a node had applied in its old cluster are the past of its new one."""
+        for (old, call), index in list(self.let_out.items()):
+            if old == before and index <= applied:
+                self.let_out[cluster, call] = index
+
     def enter_or_leave(self, node: SimNode) -> None:
         """A thread of a node enters a barrier, or loses patience in one."""
         if node.replica.core.phase != NORMAL:
