@@ -47,7 +47,7 @@ class _ClosedTableError(Exception):
 
 
 class Database(EngineState):
-    """An in-memory database."""
+    """A database engine. A write-ahead log can make it durable."""
 
     def __init__(
         self,

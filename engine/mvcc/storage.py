@@ -1,7 +1,8 @@
 """The storage interface: how code outside this package reads and changes the committed rows of one table.
 
 A *store* maps keys to rows and maintains the entries of the table's indexes. An `Index` argument only says which
-entries are meant. `TableStore` is the store in memory, and tests/engine/mvcc/test_storage.py is the contract.
+entries are meant. `TableStore` is the store in memory, and `DiskStore` (:mod:`.disk.store`) the one on disk.
+tests/engine/mvcc/test_storage.py is their contract.
 
 1. A snapshot is a version number. A read needs no lock and is exact, provided that its snapshot is registered
    (:mod:`.snapshots`). A read at `NEWEST` is exact under the commit lock. Without the lock, it may see part of a commit.
@@ -15,8 +16,8 @@ entries are meant. `TableStore` is the store in memory, and tests/engine/mvcc/te
 Index reads take a `View`, so the store merges the reader's own writes with its entries. A merge above the store would
 pass the hidden entries again in each read, and a transaction that consumes a queue would take quadratic time.
 
-A store may also offer :mod:`.shortcuts`. The interface leaves out what stays in memory with any store: the table's
-definition, its certification history, its dots and the accounting of memory.
+A store may also offer :mod:`.shortcuts`. The interface leaves out the table's definition, its certification history,
+its dots and the accounting of memory.
 """
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
