@@ -125,8 +125,8 @@ class SequenceStore(Protocol):
 class ExchangeStore(Protocol):
     """The DISTRIBUTED tables of one node. Calls come from the listener's thread."""
 
-    def vectors(self, tables: Sequence[str]) -> dict[str, dict[int, int]]:
-        """The version vector of each table.
+    def vectors(self, tables: Sequence[str]) -> Mapping[str, Vector]:
+        """The version vector or `Knowledge` of each table.
 
         Raises:
             ProgrammingError: a table is unknown or not DISTRIBUTED.
@@ -137,11 +137,13 @@ class ExchangeStore(Protocol):
         """The ids of all DISTRIBUTED tables by name, in order of creation. Any thread may call."""
         ...
 
-    def count_unknown_to(self, table: str, vector: Vector) -> int:
+    def count_unknown_to(self, table: str, vector: Vector, row_filter: str | None = None) -> int:
         """The number of rows and tombstones that `vector` does not cover. Any thread may call."""
         ...
 
-    def read_changes(self, wanted: Mapping[str, Vector]) -> Generator[TableShipment | None, None, None]:
+    def read_changes(
+        self, wanted: Mapping[str, Vector], filters: Mapping[str, str]
+    ) -> Generator[TableShipment | None, None, None]:
         """Yield the changes that each table's vector does not cover, from one snapshot. None means: ask again later."""
         ...
 

@@ -150,16 +150,26 @@ class ExchangeCoordinator:
     # ---- asked by the application ----
 
     def scatter(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, done: Done, keep: str | None = None
+        self,
+        tables: Sequence[str] | None,
+        nodes: Sequence[int] | None,
+        done: Done,
+        keep: str | None = None,
+        filters: Mapping[str, str] | None = None,
     ) -> None:
         """Begin to push; `done` gets the report or the error, once."""
-        self._begin(Scatter, tables, nodes, done, keep)
+        self._begin(Scatter, tables, nodes, done, keep, filters)
 
     def gather(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, done: Done, keep: str | None = None
+        self,
+        tables: Sequence[str] | None,
+        nodes: Sequence[int] | None,
+        done: Done,
+        keep: str | None = None,
+        filters: Mapping[str, str] | None = None,
     ) -> None:
         """Begin to pull; `done` gets the report or the error, once."""
-        self._begin(Gather, tables, nodes, done, keep)
+        self._begin(Gather, tables, nodes, done, keep, filters)
 
     def _begin(
         self,
@@ -168,6 +178,7 @@ class ExchangeCoordinator:
         nodes: Sequence[int] | None,
         done: Done,
         keep: str | None = None,
+        filters: Mapping[str, str] | None = None,
     ) -> None:
         try:
             names = list(self._store.distributed_tables() if tables is None else dict.fromkeys(tables))
@@ -182,7 +193,7 @@ class ExchangeCoordinator:
         self._count += 1
         name = f"{self._name}-{self._count}"
         operation = kind(
-            name, self.node_id, others, vectors, self._store, self._host, self.tasks, done, self._ended, keep
+            name, self.node_id, others, vectors, self._store, self._host, self.tasks, done, self._ended, keep, filters
         )
         self._own[name] = operation
         self._guarded(operation, operation.start)
@@ -404,7 +415,7 @@ class ExchangeCoordinator:
 
     def _ship(self, sender: int, name: str, fields: Sequence[Any]) -> None:
         wanted = frames.vectors_from_wire(fields[0])
-        self._serve(sender, name, self._stream(sender, name, wanted))
+        self._serve(sender, name, self._stream(sender, name, wanted, frames.filters_from_wire(fields[1:])))
 
     def _serve(self, origin: int, name: str, steps: Steps[None]) -> None:
         """Run a task for another node's operation. A failure aborts the operation and is reported to its origin."""
@@ -424,10 +435,10 @@ class ExchangeCoordinator:
         self._serving[name] = origin
         self.tasks.start(guarded(), name)
 
-    def _stream(self, origin: int, name: str, wanted: Mapping[str, Vector]) -> Steps[None]:
-        if (total := count_unknown(self._store, wanted)) > tasks.TURN_ROWS:
+    def _stream(self, origin: int, name: str, wanted: Mapping[str, Vector], filters: Mapping[str, str]) -> Steps[None]:
+        if (total := count_unknown(self._store, wanted, filters)) > tasks.TURN_ROWS:
             self._answers.send(origin, name, frames.progress_frame(name, Progress(Phase.TRANSFERRING, 0, total)))
-        with closing(self._store.read_changes(wanted)) as pieces:
+        with closing(self._store.read_changes(wanted, filters)) as pieces:
             for piece in pieces:
                 if piece is None:
                     yield BLOCKED

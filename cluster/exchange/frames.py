@@ -8,7 +8,7 @@ step         from    after the operation
 ============ ======= ===========================================================================================
 ASK_VECTORS  origin  tables
 VECTORS      target  {table: vector}
-WANT         origin  {table: vector}: ship me what these do not cover (gather)
+WANT         origin  {table: vector}: ship me what these do not cover (gather); {table: row filter}, if any
 SHIPMENT     source  table, the source's vector, packed changes, whether more of this table follows, the table's form there
 SHIPPED      source  everything was sent; to the target of a scatter it says "prepare", and which side to keep (or nil)
 PREPARED     target  {table: rows that it will take}
@@ -20,7 +20,8 @@ PROGRESS     anyone  phase, rows done, total
 ============ ======= ===========================================================================================
 
 A SHIPMENT with changes ends with true, and has them by column: keys, rows, origins (only the first if all are equal)
-and counters (only the first if they are consecutive).
+and counters (only the first if they are consecutive). A filtered SHIPMENT has the pair [form, row filter] in place of
+the form.
 """
 
 import io
@@ -36,7 +37,8 @@ from exdbsql.cluster.transport.frames import EXCHANGE
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema import errors
 from exdbsql.schema.base.gc_untracking import untrack_nested
-from exdbsql.schema.base.shipment import ChangeColumns, Phase, Progress, ScratchMap, TableShipment, columns_of
+from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.base.shipment import EXCLUDED, ChangeColumns, Phase, Progress, ScratchMap, TableShipment, columns_of
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack_rows, unpack_rows
@@ -84,13 +86,15 @@ def shipment_frame(operation: str, piece: TableShipment) -> tuple[Frame, int]:
         packed, end = pack_rows([changes.keys, changes.rows, origins, counters]), [True]
     else:
         packed, end = pack_rows(piece.changes), []
-    made = frame(SHIPMENT, operation, piece.table, vector_to_wire(piece.vector), packed, piece.more, piece.form, *end)
+    form = piece.form if piece.row_filter is None else [piece.form, piece.row_filter]
+    made = frame(SHIPMENT, operation, piece.table, vector_to_wire(piece.vector), packed, piece.more, form, *end)
     return made, max(count, len(packed) // BYTES_PER_ROW)
 
 
 def rows_in(piece: TableShipment) -> int:
-    """The number of rows and tombstones, without the marker of a complete shipment."""
-    return len(piece.changes) - (bool(piece.changes) and piece.changes[0][2] < 0)
+    """The number of rows and tombstones, without excluded rows and the marker of a complete shipment."""
+    excluded = 0 if piece.row_filter is None else sum(change[1] is EXCLUDED for change in piece.changes)
+    return len(piece.changes) - excluded - (bool(piece.changes) and piece.changes[0][2] < 0)
 
 
 def progress_frame(operation: str, progress: Progress) -> Frame:
@@ -105,21 +109,30 @@ def progress_from_wire(fields: Sequence[Any]) -> Progress:
     return Progress(Phase(fields[0]), *fields[1:])
 
 
-def vector_to_wire(vector: Mapping[int, int]) -> bytes:
+def vector_to_wire(vector: Mapping[int, int]) -> bytes | list[bytes]:
     """Encode a version vector as its origins and then their counters, each in 8 big-endian bytes.
 
-    With thousands of origins, this is ten times as fast as pairs.
+    With thousands of origins, this is ten times as fast as pairs. Partial knowledge is a list of its own encoding.
     """
+    knowledge = Knowledge.of(vector)
+    if knowledge.is_partial:
+        return [knowledge.to_wire()]
+    vector = knowledge.bound
     return struct.pack(f">{2 * len(vector)}Q", *vector, *vector.values())
 
 
-def vector_from_wire(wire: object) -> dict[int, int]:
+def vector_from_wire(wire: object) -> Knowledge:
     """Inverse of `vector_to_wire`. Raises ProtocolError."""
+    if type(wire) is list and list(map(type, wire)) == [bytes]:
+        try:
+            return Knowledge.from_wire(wire[0])
+        except (ValueError, TypeError, OverflowError) as problem:
+            raise ProtocolError("a version vector is malformed") from problem
     if type(wire) is not bytes or len(wire) % 16:
         raise ProtocolError("a version vector is malformed")
     count = len(wire) // 16
     numbers = struct.unpack(f">{2 * count}Q", wire)
-    return dict(zip(numbers[:count], numbers[count:], strict=True))
+    return Knowledge(dict(zip(numbers[:count], numbers[count:], strict=True)))
 
 
 def vectors_to_wire(vectors: Mapping[str, Mapping[int, int]]) -> list[list[Any]]:
@@ -127,9 +140,26 @@ def vectors_to_wire(vectors: Mapping[str, Mapping[int, int]]) -> list[list[Any]]
     return [[table, vector_to_wire(vector)] for table, vector in vectors.items()]
 
 
-def vectors_from_wire(wire: object) -> dict[str, dict[int, int]]:
+def vectors_from_wire(wire: object) -> dict[str, Knowledge]:
     """Vectors by table from a list. Raises ProtocolError."""
     return {text(table): vector_from_wire(vector) for table, vector in _pairs(wire)}
+
+
+def filters_to_wire(filters: Mapping[str, str]) -> list[Any]:
+    """The fields of WANT after the vectors."""
+    return [[list(pair) for pair in filters.items()]] if filters else []
+
+
+def filters_from_wire(fields: Sequence[Any]) -> dict[str, str]:
+    """Inverse of `filters_to_wire`. Raises ProtocolError."""
+    return dict(map(_with_filter, _list(fields[0]))) if fields else {}
+
+
+def _with_filter(pair: object) -> tuple[str, str]:
+    ((name, row_filter),) = _pairs([pair])
+    if type(row_filter) is not str:
+        raise ProtocolError("a row filter is malformed")
+    return text(name), row_filter
 
 
 def counts_to_wire(counts: Mapping[str, int]) -> list[list[Any]]:
@@ -215,9 +245,9 @@ class ShipmentReader:
 
     def __init__(self, map_on_disk: Callable[[str, int], ScratchMap | None]) -> None:
         self.count = self.cost = 0
-        self.vectors: dict[str, dict[int, int]] = {}
+        self.vectors: dict[str, Knowledge] = {}
         self._pieces: dict[str, deque[ChangeColumns]] = {}
-        self._forms: dict[str, str] = {}
+        self._forms: dict[str, tuple[str, str | None]] = {}  # with the row filter
         self._map_on_disk = map_on_disk
         self._spools: dict[str, tuple[ScratchMap, int]] = {}  # frames by number, and how many
 
@@ -226,11 +256,12 @@ class ShipmentReader:
         by_column = len(fields) == 6 and fields[5] is True
         if not (len(fields) == 5 or by_column) or type(fields[2]) is not bytes:
             raise ProtocolError("a shipment is malformed")
-        table, vector, form = text(fields[0]), vector_from_wire(fields[1]), text(fields[4])
+        table, vector = text(fields[0]), vector_from_wire(fields[1])
+        form = self._forms[table] = _with_filter(fields[4]) if type(fields[4]) is list else (text(fields[4]), None)
         packed, pieces = fields[2], self._pieces.setdefault(table, deque())
         spool, number = self._spools.get(table) or (self._map_on_disk(table, self.cost) if pieces else None, 0)
         if spool is None or not by_column:
-            pieces.append(_changes(packed, by_column))
+            pieces.append(_changes(packed, by_column, form[1]))
             count = len(pieces[-1])
         else:
             count = _count_changes(packed)
@@ -238,15 +269,16 @@ class ShipmentReader:
             self._spools[table] = spool, number + 1
         self.count += count
         self.cost += count + len(packed) // BYTES_PER_ROW
-        self.vectors[table], self._forms[table] = vector, form
+        self.vectors[table] = vector
 
     def shipments(self) -> Iterator[TableShipment]:
         """Yield and release the pieces, table by table."""
         for table, pieces in self._pieces.items():
+            form, row_filter = self._forms[table]
             left = len(pieces) + (self._spools[table][1] if table in self._spools else 0)
             for changes in chain(_drained(pieces), self._spooled(table)):
                 left -= 1
-                yield TableShipment(table, self.vectors[table], changes, self._forms[table], left > 0)
+                yield TableShipment(table, self.vectors[table], changes, form, left > 0, row_filter)
             self._spools.pop(table, None)
 
     def peek(self, table: str) -> Iterator[ChangeColumns]:
@@ -256,7 +288,7 @@ class ShipmentReader:
     def _spooled(self, table: str) -> Iterator[ChangeColumns]:
         if table in self._spools:
             spool, count = self._spools[table]
-            yield from (_changes(spool.get(number, None), True) for number in range(count))
+            yield from (_changes(spool.get(number, None), True, self._forms[table][1]) for number in range(count))
 
     def discard(self) -> Steps[None]:
         """Free the remaining pieces. Doing so in one call would hold the GIL for long."""
@@ -280,14 +312,15 @@ def _count_changes(packed: bytes) -> int:
         raise ProtocolError("a shipment is malformed") from problem
 
 
-def _changes(packed: bytes, by_column: bool) -> ChangeColumns:
+def _changes(packed: bytes, by_column: bool, row_filter: str | None) -> ChangeColumns:
     parts = unpack_rows(packed)
     if not by_column:
         parts = [] if parts else [()] * 4
     if len(parts) != 4:
         raise ProtocolError("a shipment is malformed")
     keys, rows, origins, counters = parts
-    if len(rows) != len(keys) or set(map(type, rows)) - {tuple, type(None)}:
+    included = rows if row_filter is None else [row for row in rows if row is not EXCLUDED]
+    if len(rows) != len(keys) or set(map(type, included)) - {tuple, type(None)}:
         raise ProtocolError("a change is malformed")
     if {len(origins), len(counters)} - {1, len(keys)} or set(map(type, origins + counters)) - {int}:
         raise ProtocolError("a change has no dot")

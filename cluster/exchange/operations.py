@@ -11,6 +11,8 @@ from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
 from exdbsql.cluster.transport.wire import Frame
+from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap, TableShipment
 from exdbsql.schema.base.steps import BLOCKED, Steps
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, ProtocolError
@@ -54,6 +56,7 @@ class Operation(ABC):
         asker: Done,
         on_end: "Callable[[Operation, ExchangeReport | Exception], None]",
         keep: str | None = None,
+        filters: Mapping[str, str] | None = None,
     ) -> None:
         """`on_end` gets the result, once, and tells the asker."""
         self.name = name
@@ -68,6 +71,7 @@ class Operation(ABC):
         self._tasks = runner
         self._on_end = on_end
         self._keep = keep
+        self._filters = filters or {}
         self._report = ExchangeReport()
 
     @abstractmethod
@@ -215,12 +219,12 @@ class Scatter(Operation):
             self._run(self._stream(group, wanted))
 
     def _stream(self, group: list[int], known: Mapping[str, Vector]) -> Steps[None]:
-        sent, total = 0, count_unknown(self._store, known)
-        with closing(self._store.read_changes(known)) as pieces:
+        sent, total = 0, count_unknown(self._store, known, self._filters)
+        with closing(self._store.read_changes(known, self._filters)) as pieces:
             for piece in pieces:
                 if piece is None:
                     yield BLOCKED
-                elif piece.changes or not _covers(known[piece.table], piece.vector):
+                elif piece.changes or _adds_knowledge(piece, known[piece.table]):
                     frame, cost = frames.shipment_frame(self.name, piece)
                     sent += frames.rows_in(piece)
                     for target in group:
@@ -325,14 +329,12 @@ class Gather(Operation):
 
     def _ask_next(self) -> None:
         """Ask the next source for what neither this node nor the earlier sources cover."""
-        covered = {table: dict(vector) for table, vector in self._vectors.items()}
+        covered = {table: Knowledge.of(vector) for table, vector in self._vectors.items()}
         for _, reader in self._shipped:
             for table, theirs in reader.vectors.items():
-                vector = covered[table]
-                for origin, counter in theirs.items():
-                    vector[origin] = max(vector.get(origin, 0), counter)
+                covered[table] |= theirs.passed_on(self._filters.get(table))
         self._reader, self._announced = frames.ShipmentReader(self._store.map_on_disk), 0
-        self._send(self._left[0], frames.WANT, frames.vectors_to_wire(covered))
+        self._send(self._left[0], frames.WANT, frames.vectors_to_wire(covered), *frames.filters_to_wire(self._filters))
 
     def progress(self) -> Progress:
         if self._left:
@@ -380,8 +382,9 @@ class Gather(Operation):
         found: dict[tuple[int, str], ScratchMap] = {}
         for place, (_, reader) in enumerate(self._shipped):
             for table, vector in reader.vectors.items():
-                shared = (_common(vector, earlier.vectors.get(table, {})) for _, earlier in self._shipped[:place])
-                if not all(_covers(self._vectors[table], one) for one in shared):
+                new = vector.held - Knowledge.of(self._vectors[table]).under(self._filters.get(table))
+                bounds = (earlier.vectors.get(table, Knowledge()).bound for _, earlier in self._shipped[:place])
+                if any(new & DotSet.up_to(bound) for bound in bounds):
                     on_disk = self._store.map_on_disk(table, reader.cost)
                     found[place, table] = {} if on_disk is None else on_disk
                     for changes in reader.peek(table):
@@ -400,8 +403,8 @@ class Gather(Operation):
             changes = piece.changes
             for (other, table), keys in later.items():
                 if other > place and table == piece.table and keys:
-                    seen = self._shipped[other][1].vectors[table].get
-                    changes = [one for one in changes if one[0] not in keys or one[2] < 0 or seen(one[2], 0) < one[3]]
+                    seen = self._shipped[other][1].vectors[table].held
+                    changes = [one for one in changes if one[0] not in keys or (one[2], one[3]) not in seen]
             yield replace(piece, changes=changes)
 
     def _commit(self) -> Steps[None]:
@@ -480,18 +483,19 @@ class Sweep(Operation):
 
 def _common(vector: Vector, own: Vector) -> Vector:
     """What `vector` knows of the changes that `own` covers."""
-    return {origin: min(counter, vector.get(origin, 0)) for origin, counter in own.items()}
+    known = Knowledge.of(vector)
+    if known.is_partial:
+        return known
+    return {origin: min(counter, known.bound.get(origin, 0)) for origin, counter in Knowledge.of(own).bound.items()}
 
 
-def _covers(vector: Vector, other: Vector) -> bool:
-    if other.items() <= vector.items():  # most often, and soon seen of thousands of lives
-        return True
-    return all(vector.get(origin, 0) >= counter for origin, counter in other.items())
+def _adds_knowledge(piece: TableShipment, known: Vector) -> bool:
+    return not Knowledge.of(piece.vector).held <= Knowledge.of(known).under(piece.row_filter)
 
 
-def count_unknown(store: ExchangeStore, known: Mapping[str, Vector]) -> int:
-    """The number of rows and tombstones that a node with these vectors lacks."""
-    return sum(store.count_unknown_to(table, vector) for table, vector in known.items())
+def count_unknown(store: ExchangeStore, known: Mapping[str, Vector], filters: Mapping[str, str]) -> int:
+    """The number of rows and tombstones that a shipment to a node with these vectors has to read."""
+    return sum(store.count_unknown_to(table, vector, filters.get(table)) for table, vector in known.items())
 
 
 def prepare_complete(
@@ -523,4 +527,5 @@ def _check_complete(store: ExchangeStore, told: Mapping[str, Vector]) -> None:
 
 def changes_behind(vector: Vector, other: Vector) -> int:
     """How many changes `other` covers that `vector` does not: at least as many as there are rows to ship."""
+    vector, other = Knowledge.of(vector).bound, Knowledge.of(other).bound
     return sum(max(0, counter - vector.get(origin, 0)) for origin, counter in other.items())

@@ -143,7 +143,7 @@ def carry_dots(old: TableStore, store: TableStore) -> None:
         move_dots(dots, store.disk)
     for batch in old.distributed.batches_unknown_to({}):
         dots.record([(new_key(key), dot) for key, dot in batch] if new_key else batch)
-    dots.vector, dots.floor = dict(old.distributed.vector), dict(old.distributed.floor)
+    dots.knowledge, dots.floor = old.distributed.knowledge, dict(old.distributed.floor)
     store.reserved = old.reserved  # prepared exchanges remain valid
 
 

@@ -8,7 +8,7 @@
     ["saved", table id, state]                                       a table on disk, in place of its rows
     ["saved dots", table id, state]                                  dots on disk, in place of "dots"
     ["dots", table id, [[key, origin, counter], ...]]                of DISTRIBUTED tables, any number
-    ["vector", table id, vector, floor]                              of DISTRIBUTED tables
+    ["vector", table id, knowledge, floor]                           of DISTRIBUTED tables
     ["sequences", [[id, next value], ...]]
     ["end", number of rows]
 
@@ -30,6 +30,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Block
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import key_from_wire
+from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.errors import OperationalError, ProtocolError
 from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
@@ -48,7 +49,7 @@ BYTES: Final = 1 << 20
 ALL: Final = frozenset(TableKind)
 OWN: Final = frozenset({TableKind.LOCAL, TableKind.DISTRIBUTED})
 
-_Numbered = tuple[TableStore, Iterable[tuple[int, Block]], dict[int, int], dict[int, int]]
+_Numbered = tuple[TableStore, Iterable[tuple[int, Block]], Knowledge, dict[int, int]]
 
 
 def image(
@@ -70,7 +71,7 @@ def image(
         (
             store,
             () if saved is not None and dots.is_on_disk else dots.blocks_unknown_to({}),
-            dict(dots.vector),
+            dots.knowledge,
             dict(dots.floor),
         )
         for store in stores
@@ -111,12 +112,12 @@ def _chunks(
         for chunk, rows in _all_rows(transaction, stores, by_column):
             sent += rows
             yield chunk
-        for store, blocks, vector, floor in numbered:
+        for store, blocks, knowledge, floor in numbered:
             table_id = store.definition.id
             keyed = ((key, origin, counter) for origin, block in blocks for counter, key in block.items())
             while some := list(islice(keyed, ROWS)):
                 yield pack(["dots", table_id, some])
-            yield pack(["vector", table_id, list(vector.items()), list(floor.items())])
+            yield pack(["vector", table_id, knowledge.to_wire(), list(floor.items())])
         if sequences:
             yield pack(["sequences", sequences])
         yield pack(["end", sent])
@@ -204,10 +205,10 @@ def _load_dots(database: "Database", table_id: int, keyed: Any) -> None:
         dots.record([(key_from_wire(key), (origin, counter)) for key, origin, counter in keyed])
 
 
-def _load_vector(database: "Database", table_id: int, vector: Any, floor: Any) -> None:
+def _load_vector(database: "Database", table_id: int, knowledge: Any, floor: Any) -> None:
     dots = database.tables_by_id[table_id].distributed
     assert dots is not None
-    dots.vector, dots.floor = dict(vector), dict(floor)
+    dots.knowledge, dots.floor = Knowledge.from_wire(knowledge), dict(floor)
 
 
 def _load_sequences(database: "Database", upcoming: Any) -> None:

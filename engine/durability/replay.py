@@ -22,6 +22,7 @@ from exdbsql.engine.txn.ddl_parts import with_parts
 from exdbsql.engine.txn.foreign_key_checks import Written
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet, key_from_wire, rows_by_key
+from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.errors import OperationalError, ProtocolError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
@@ -102,11 +103,10 @@ class Replay:
             return
         self._gathering.publish()
         self._publish(self._changes(changes), dots)
-        for table_id, vector, floor, gone in merges:
+        for table_id, knowledge, floor, gone in merges:
+            keys = [key_from_wire(key) for key in gone]
             with self._database.commit_lock:  # the table may be moving
-                take_in(
-                    self._store(table_id).distributed, dict(vector), dict(floor), [key_from_wire(key) for key in gone]
-                )
+                take_in(self._store(table_id).distributed, Knowledge.from_wire(knowledge), dict(floor), keys)
 
     def _part(self, _: int, key: bytes, number: int, chunk: bytes) -> None:
         self._parts[key, number] = chunk

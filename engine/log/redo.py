@@ -33,8 +33,9 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
 from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.version_vectors import Dot, DotRun, Dots, StoreDots, merged
+from exdbsql.engine.mvcc.version_vectors import Dot, DotRun, Dots, StoreDots
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack
@@ -50,8 +51,8 @@ _UNSYNCED_PARTS: Final = 32
 
 LoggedChanges: TypeAlias = "Sequence[tuple[TableStore, Mapping[Key, Row | None]]]"
 Vector: TypeAlias = Mapping[int, int]
-Merge: TypeAlias = "tuple[TableStore, Vector, Vector, Sequence[Key]]"
-"""What an exchange has made of a table beside its rows: vector and floor to take in, keys that are gone without a tombstone."""
+Merge: TypeAlias = "tuple[TableStore, Knowledge, Vector, Sequence[Key]]"
+"""The arguments of `take_in` for a table."""
 
 
 class LoggedDatabase(Protocol):
@@ -105,8 +106,8 @@ class Redo:
             self._write(["row", position, store.definition.id, key, row])
         elif kept or merges:
             more = [
-                [store.definition.id, _pairs(vector), _pairs(floor), list(gone)]
-                for store, vector, floor, gone in merges
+                [store.definition.id, knowledge.to_wire(), _pairs(floor), list(gone)]
+                for store, knowledge, floor, gone in merges
             ]
             by_column = self._by_column and not (merges or any(keyed for _, keyed in dots))
             self._write(["rows", position, self.with_parts(kept, by_column), _dots(self._database, dots), more])
@@ -233,10 +234,10 @@ def _dots(database: LoggedDatabase, dots: Sequence[StoreDots]) -> list[Any]:
     ]
 
 
-def take_in(dots: Dots | None, vector: Vector, floor: Vector, gone: Sequence[Key]) -> None:
-    """Update a table's vector, floor and dots after an exchange has stored its rows."""
+def take_in(dots: Dots | None, knowledge: Knowledge, floor: Vector, gone: Sequence[Key]) -> None:
+    """After an exchange has stored its rows, set the knowledge, raise the floor and drop the dots of `gone`."""
     if dots is not None:
-        dots.vector = merged(dots.vector, vector)
+        dots.knowledge = knowledge
         dots.floor = merged(dots.floor, floor)
         dots.forget(gone)
 

@@ -19,13 +19,14 @@ unknown one. A node that missed the pruning would restore deleted rows or report
 
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import islice
 from operator import itemgetter
 from typing import TYPE_CHECKING, ClassVar, Final, TypeAlias
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.knowledge import Knowledge, merged
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
@@ -64,17 +65,6 @@ def covers_all(vector: Mapping[int, int], other: Mapping[int, int]) -> bool:
     return all(counter <= vector.get(origin, 0) for origin, counter in other.items())
 
 
-def merged(vector: Mapping[int, int], other: Mapping[int, int]) -> dict[int, int]:
-    """The least vector that covers what either does."""
-    result = dict(vector)
-    if other.items() <= vector.items():
-        return result
-    for origin, counter in other.items():
-        if counter > result.get(origin, 0):
-            result[origin] = counter
-    return result
-
-
 @dataclass(frozen=True, slots=True)
 class DotRun:
     """The dots of a commit that is too large for a list: its writes are numbered in their order, from `first`.
@@ -91,24 +81,34 @@ class Dots:
     """Dots, vector and tombstones of one table; changed and read under the commit lock.
 
     Attributes:
-        vector: the version vector.
+        vector: covers all dots. It is the version vector, unless `knowledge` is partial.
         get: returns the dot of a row or tombstone, or None.
         floor: tombstones that this vector covers may be gone.
         swept: no tombstone that this vector covers is left, so a sweep begins after it.
     """
 
-    __slots__ = ("_by_key", "_logs", "_shared", "floor", "get", "swept", "vector")
+    __slots__ = ("_by_key", "_knowledge", "_logs", "_shared", "floor", "get", "swept", "vector")
 
     is_on_disk: ClassVar[bool] = False
 
     def __init__(self) -> None:
         self.vector: dict[int, int] = {}
+        self._knowledge = Knowledge()
         self._by_key: dict[Key, Dot] = {}
         self.get: Callable[[Key], Dot | None] = self._by_key.get
         self.floor: dict[int, int] = {}
         self.swept: dict[int, int] = {}
         self._logs: dict[int, dict[int, Block]] = {}
         self._shared: set[int] = set()  # the ids of the blocks that a reader may hold
+
+    @property
+    def knowledge(self) -> Knowledge:
+        """What this node has received. Setting it never lowers `vector`."""
+        return replace(self._knowledge, bound=dict(self.vector))
+
+    @knowledge.setter
+    def knowledge(self, knowledge: Knowledge) -> None:
+        self._knowledge, self.vector = knowledge, merged(self.vector, knowledge.bound)
 
     def items(self) -> Collection[tuple[Key, Dot]]:
         """The keys and dots of all rows and tombstones."""

@@ -32,10 +32,11 @@ from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming,
 from exdbsql.engine.replication.row_merge import RowMerge, altered_table
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn.commits import release, reserve
+from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.preemption import give_way
-from exdbsql.schema.base.shipment import Phase, Progress, TableShipment
+from exdbsql.schema.base.shipment import Phase, Progress, RowFilter, TableShipment
 from exdbsql.schema.base.steps import BLOCKED, BYTES_PER_ROW, Steps, run_steps
-from exdbsql.schema.errors import IntegrityError, OperationalError, ProgrammingError
+from exdbsql.schema.errors import IntegrityError, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
 
 if TYPE_CHECKING:
@@ -59,11 +60,13 @@ class Exchange:
         staged: during recovery, the logged pieces of each operation that has no "shipped" record yet.
         has_logged_pieces: whether this log has had records of a large exchange since it was opened.
         pause: lets the caller's thread or fiber wait briefly, while another one runs steps.
+        compile_filter: compiles the text of a row filter for a table. The query layer sets it.
     """
 
     def __init__(self, database: "EngineState") -> None:
         self.staged: dict[str, PreparedExchange] = {}
         self.pause: Callable[[], None] = lambda: None
+        self.compile_filter: Callable[[TableStore, str], RowFilter] = _no_compiler
         self.has_logged_pieces = False
         self._database = database
         self._pending: dict[str, PreparedExchange] = {}
@@ -76,22 +79,26 @@ class Exchange:
         stores = sorted(self._database.tables_by_id.items())
         return {store.name: table_id for table_id, store in stores if store.distributed is not None}
 
-    def count_unknown_to(self, table: str, vector: Mapping[int, int]) -> int:
-        """The number of rows and tombstones that `vector` does not cover; 0 if the table is gone."""
+    def count_unknown_to(self, table: str, vector: Mapping[int, int], row_filter: str | None = None) -> int:
+        """The number of rows and tombstones that a shipment has to read; 0 if the table is gone."""
         with self._database.commit_lock:
             store = self._database.tables.get(table)
-            return 0 if store is None or store.distributed is None else store.distributed.count_unknown_to(vector)
+            if store is None or store.distributed is None:
+                return 0
+            return shipments.count_outside(store.distributed, Knowledge.of(vector).under(row_filter))
 
-    def vectors(self, tables: Sequence[str]) -> dict[str, dict[int, int]]:
-        """The version vector of each table.
+    def vectors(self, tables: Sequence[str]) -> dict[str, Knowledge]:
+        """The knowledge of each table.
 
         Raises:
             ProgrammingError: 42P01 a table is unknown; 42809 it is not DISTRIBUTED.
         """
         with self._database.commit_lock:
-            return {name: dict(self._dots(name)[1].vector) for name in tables}
+            return {name: self._dots(name)[1].knowledge for name in tables}
 
-    def read_changes(self, wanted: Mapping[str, Mapping[int, int]]) -> Generator[TableShipment | None, None, None]:
+    def read_changes(
+        self, wanted: Mapping[str, Mapping[int, int]], filters: Mapping[str, str] | None = None
+    ) -> Generator[TableShipment | None, None, None]:
         """Yield the changes that each table's vector does not cover, from one snapshot. None means: ask again later.
 
         Raises:
@@ -100,11 +107,14 @@ class Exchange:
         while self.is_installing:
             yield None
         with self._database.commit_lock:
-            tables = [(*self._dots(table), vector) for table, vector in wanted.items()]
+            selections = [
+                shipments.select(*self._dots(table), Knowledge.of(vector), (filters or {}).get(table), self._database)
+                for table, vector in wanted.items()
+            ]
             reader = self._database.begin(read_only=True)
-            shipped = [shipments.shipment_of(*table, reader, self._database.dictionary) for table in tables]
         try:
-            yield from chain(*shipped)
+            for selection in selections:
+                yield from selection.read(reader)
         finally:
             reader.end()
 
@@ -182,6 +192,10 @@ class Exchange:
             raise conflicts.reserved
         yield from check_constraints(pending, self._database.links)
         return taken
+
+    def incoming_to(self, store: TableStore) -> list[Incoming]:
+        """The pending changes of all operations to a table. The caller holds the commit lock."""
+        return [pending.incoming[store] for pending in self._pending.values() if store in pending.incoming]
 
     def progress(self, operation: str) -> Progress | None:
         """The progress of an operation between `prepare` and the end of `finish`."""
@@ -301,10 +315,10 @@ class Exchange:
         database = self._database
         live = pending.live()
         made = [(one.store, one.dots_for(database.origin)) for one in live]
-        merges = [(one.store, one.vector, one.floor, one.vanished()) for one in live]
+        merges = [(one.store, one.final_knowledge(), one.floor, one.vanished()) for one in live]
         database.publish(pending.changes(), database.head[1], made, merges)
-        for store, vector, floor, vanished in merges:
-            take_in(store.distributed, vector, floor, vanished)
+        for store, knowledge, floor, vanished in merges:
+            take_in(store.distributed, knowledge, floor, vanished)
 
     # Prepared operations of a durable database
 
@@ -382,9 +396,9 @@ class Exchange:
             self._drop(operation)
             pending = self.staged.pop(operation, None) or PreparedExchange()
             pending.source, pending.is_kept = source, True
-            for table_id, keys, rows, dots, vector, floor, _ in tables:
+            for table_id, keys, rows, dots, gained, floor, _ in tables:
                 incoming = self._restore(pending, table_id, piece_from_wire(keys, rows, dots))
-                incoming.vector, incoming.floor = dict(vector), dict(floor)
+                incoming.gained, incoming.floor = Knowledge.from_wire(gained), dict(floor)
             for one in pending.live():
                 for store in (one.store, *(link.parent for link in database.links.outgoing.get(one.store, ()))):
                     pending.reservations_in(store)
@@ -465,6 +479,10 @@ class Exchange:
         pending = self._pending.pop(operation, None)
         if pending is not None:
             release(pending.reserved_in, pending)
+
+
+def _no_compiler(store: TableStore, text: str) -> RowFilter:
+    raise NotSupportedError(f"an engine without a query layer cannot filter table {store.name} by {text}")
 
 
 def _check_tables(pending: PreparedExchange) -> None:

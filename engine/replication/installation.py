@@ -25,6 +25,7 @@ from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.disk_faults import halting
+from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.shipment import Phase, Progress
 from exdbsql.schema.base.steps import BLOCKED, Steps
 
@@ -96,9 +97,9 @@ class Installation:
     def _allocate_dots(self) -> None:
         """Make local commits continue after the dots of the resolved conflicts."""
         for one in self._tables:
-            if one.settled:
+            if one.settled and one.store.distributed is not None:
                 origin, counter = self._first_dots[one.store.definition.id]
-                take_in(one.store.distributed, {origin: counter + one.settled - 1}, {}, ())
+                one.store.distributed.knowledge |= Knowledge({origin: counter + one.settled - 1})
 
     def _run(self) -> Steps[None]:
         for _ in range(PREPARED_COMMIT_STEPS):
@@ -142,7 +143,7 @@ class Installation:
         database = self._database
         database.recent.note(self._version, self._pending.changes())
         for one in self._tables:
-            take_in(one.store.distributed, one.vector, one.floor, ())
+            take_in(one.store.distributed, one.final_knowledge(), one.floor, ())
             if one.store in self.garbage:
                 self.garbage[one.store].seal(one.writes, one.dots)
             if one.writes:

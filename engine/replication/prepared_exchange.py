@@ -22,6 +22,7 @@ from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.rebuilds import RowChange, loses_key, moved_writes
 from exdbsql.engine.txn.write_set import key_from_wire, rows_by_key
+from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 
@@ -40,7 +41,7 @@ class Incoming:
     """The pending changes to one table.
 
     Attributes:
-        vector: the maximum of the sources' vectors.
+        gained: what the commit adds to the table's knowledge.
         rows: the rows by key, None for a deletion.
         dots: the dots of these keys, except for deletions that leave no tombstone.
         spilled: takes the place of `rows` and `dots`.
@@ -49,7 +50,7 @@ class Incoming:
     """
 
     store: TableStore
-    vector: dict[int, int] = field(default_factory=dict)
+    gained: Knowledge = field(default_factory=Knowledge)
     floor: dict[int, int] = field(default_factory=dict)
     rows: dict[Key, Row | None] = field(default_factory=dict)
     dots: dict[Key, Dot] = field(default_factory=dict)
@@ -123,10 +124,15 @@ class Incoming:
         """The deleted keys that get no tombstone, of an exchange that is not large."""
         return [] if len(self.rows) == len(self.dots) else [key for key in self.rows if key not in self.dots]
 
+    def final_knowledge(self) -> Knowledge:
+        """The table's knowledge after the commit. Ask before `Dots.record`, which counts lower dots as received."""
+        assert self.store.distributed is not None
+        return self.store.distributed.knowledge | self.gained
+
     def next_dot(self, origin: int) -> Dot:
         """The first unused dot of `origin`."""
         assert self.store.distributed is not None
-        return origin, max(self.store.distributed.vector.get(origin, 0), self.vector.get(origin, 0)) + 1
+        return origin, max(self.store.distributed.vector.get(origin, 0), self.gained.bound.get(origin, 0)) + 1
 
     def dots_for(self, origin: int) -> KeyDots:
         """All dots, with new ones of this node where it settled a conflict."""
@@ -138,11 +144,11 @@ class Incoming:
     def to_wire(self, *, with_rows: bool = True) -> list[Any]:
         """Encode the pending changes for the write-ahead log."""
         table_id = self.store.definition.id
-        vectors = [list(vector.items()) for vector in (self.vector, self.floor)]
+        vectors = [self.gained.to_wire(), list(self.floor.items())]
         if not with_rows:
             return [table_id, [], [], [], *vectors, []]
         if self.spilled is not None:
-            in_memory = Incoming(self.store, self.vector, self.floor)
+            in_memory = Incoming(self.store, self.gained, self.floor)
             for piece in self.pieces():
                 in_memory.add(piece)
             return in_memory.to_wire()

@@ -3,32 +3,38 @@
 Rows from a source S are merged at a target T by these rules (R10, version-vector merge):
 
 1. If both rows or tombstones have the same dot, nothing changes.
-2. If S's vector covers T's dot, or T has neither row nor tombstone, T takes the incoming row.
-3. If T's vector covers the incoming dot, T keeps its row.
+2. If S's version supersedes T's (causality.py), or T has neither row nor tombstone, T takes the incoming row.
+3. If T's version supersedes the incoming one, T keeps its row.
 4. Otherwise the changes conflict. The operation aborts unless the caller chose a side or both sides deleted the row. At
    commit, the chosen row gets a new dot from T that dominates both, so later exchanges propagate it. Two nodes that
    resolve a conflict differently then conflict with each other. Reusing an old dot would let them diverge silently.
-5. T's vector becomes the maximum of both vectors, so it has no gaps.
+5. T's knowledge gains the dots that S holds, under the shipment's row filter if it has one.
+6. Under a filter, a tombstone or an excluded row affects only a row of T that passes the filter. An excluded row that
+   supersedes it removes it without a tombstone.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
-A decision to skip one stays valid because T's vector only grows.
+A decision to skip one stays valid because T's knowledge only grows.
 """
 
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from itertools import chain, repeat
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
-from exdbsql.engine.mvcc.version_vectors import Dot, Dots, covers, merged
+from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication import shipments
+from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
-from exdbsql.schema.base.shipment import ChangeColumns, ScratchMap, TableShipment, columns_of
+from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.knowledge import Knowledge, merged
+from exdbsql.schema.base.shipment import EXCLUDED, Change, ChangeColumns, ScratchMap, TableShipment, columns_of
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.types.codec import is_identical
@@ -61,7 +67,10 @@ class RowMerge:
         self._source = source
         self._keep = keep
         self._conflicts = conflicts
-        self._vector: Mapping[int, int] = {}
+        self._compile = partial(database.exchange.compile_filter, incoming.store)
+        self._theirs = Causality(source, Knowledge(), self._compile)
+        self._filter: str | None = None
+        self._earlier = incoming.gained  # from the earlier sources of this exchange
         self._runs: deque[tuple[Sequence[Key], int, Sequence[int]]] = deque()
         self._count = 0
         self._present: ScratchMap | None = None  # the keys of a complete shipment
@@ -69,24 +78,92 @@ class RowMerge:
     def run(self, shipment: Iterable[TableShipment], form: str) -> Steps[int]:
         """Merge all pieces, which must have this `form`. Return the number of rows and tombstones taken."""
         incoming = self._incoming
-        for piece in shipment:
+        for number, piece in enumerate(shipment):
             if piece.form != form:
                 raise altered_table(self._store.name, self._source)
-            self._vector, changes = piece.vector, piece.changes
+            if number == 0:
+                self._begin(piece)
+            changes = piece.changes
             if changes and changes[0][2] == shipments.COMPLETE_ORIGIN:
                 floor = {int(origin): int(counter) for origin, counter in changes[0][1] or ()}
-                incoming.floor = merged(incoming.floor, floor)
+                if self._filter is None:
+                    incoming.floor = merged(incoming.floor, floor)
                 changes, self._present = changes[1:], self._pending.new_map()
             if self._present is not None:
                 self._present.update((change[0], None) for change in changes)
-            self._pending.advance(len(changes))
-            yield self._merge(columns_of(changes)) if changes else 0
+            count = self._pending.advance(len(changes))
+            self._gain_single_dots(changes)
+            if self._filter is not None:
+                changes = self._apply_filter(changes, self._filter)
+            yield max(count, self._merge(columns_of(changes)) if changes else 0)
             yield from self._spill_if_large()
         yield from self._add_dots()
         if self._present is not None:
             yield from self._remove_absent(self._present)
-        incoming.vector = merged(incoming.vector, self._vector)
         return self._count
+
+    def _begin(self, piece: TableShipment) -> None:
+        self._theirs = Causality(self._source, Knowledge.of(piece.vector), self._compile)
+        self._filter = piece.row_filter
+        self._check_overlap()
+        self._incoming.gained |= piece.gain
+
+    def _check_overlap(self) -> None:
+        """A filter reserves no key for an excluded row, so no other exchange may bring an earlier version meanwhile."""
+        for other in self._database.exchange.incoming_to(self._store):
+            if other is not self._incoming and (self._filter is not None or other.gained.filtered):
+                known = self._dots.knowledge
+                for text in (None, *other.gained.filtered):
+                    shared = other.gained.under(text) & self._theirs.knowledge.held
+                    if shared - known.under(text) - known.under(self._filter):
+                        self._conflicts.reserved = constraints.pending_conflict(self._store, "a filtered row")
+
+    def _gain_single_dots(self, changes: Sequence[Change]) -> None:
+        """A partial replica also ships rows outside the ranges that it holds. They need not travel again."""
+        theirs = self._theirs.knowledge
+        if theirs.is_partial and changes:
+            columns = columns_of(changes)
+            dots = list(zip(columns.origins, columns.counters, strict=True))
+            if not theirs.held.includes_all(dots):
+                self._incoming.gained |= theirs.passed_on(self._filter, DotSet.of(dots))
+
+    def _ours(self) -> Causality:
+        return Causality(node_of(self._database.origin), self._dots.knowledge | self._earlier, self._compile)
+
+    def _own_dots(self, keys: Sequence[Key]) -> list[Dot | None]:
+        """The dots of these keys after the changes of the earlier sources."""
+        stored = self._dots.get_many(keys)
+        if not self._earlier:
+            return stored
+        writes = self._incoming.writes
+        found = zip(keys, self._incoming.dots_of(keys), stored, strict=True)
+        return [coming or (None if here is None or key in writes else here) for key, coming, here in found]
+
+    def _own_row(self, key: Key) -> Row | None:
+        writes = self._incoming.writes
+        return writes[key] if key in writes else self._store.newest(key)
+
+    def _apply_filter(self, changes: Sequence[Change], text: str) -> list[Change]:
+        """Apply rule 6, and return the changes that remain to be merged.
+
+        A row that was changed here while it left the filter there stays, unless the source is to win. The conflict
+        arises when it is shipped back, where both rows are at hand.
+        """
+        remaining = [change for change in changes if type(change[1]) is tuple]
+        rowless = [change for change in changes if type(change[1]) is not tuple]
+        ours, left = self._ours(), {}
+        for change, mine in zip(rowless, self._own_dots([change[0] for change in rowless]), strict=True):
+            key, dot = change[0], change[2:]
+            if mine is None or not ours.matches(text, row := self._own_row(key)):
+                continue
+            if change[1] is not EXCLUDED:
+                remaining.append(change)
+            elif self._theirs.supersedes(dot, None, mine, row) or (
+                self._keep == KEEP_SOURCE and mine != SETTLED_HERE and not ours.supersedes(mine, row, dot, None)
+            ):
+                left[key] = mine
+        self._remove(left)
+        return remaining
 
     def _spill_if_large(self) -> Steps[None]:
         pending = self._pending
@@ -105,7 +182,8 @@ class RowMerge:
         present = rows if all(rows) else [row for row in rows if row is not None]
         if set(map(len, present)) - {len(store.definition.columns)}:
             raise ProtocolError(f"received a row with the wrong number of columns for table {store.name}")
-        known = merged(self._dots.vector, incoming.vector)
+        ours = self._ours()
+        known = ours.knowledge.bound
         origin = origins[0]
         if origins.count(origin) == len(origins) and min(counters) > known.get(origin, 0) and self._replaces(keys):
             _check_dots(origin)
@@ -118,7 +196,7 @@ class RowMerge:
             self._count += len(keys)
         else:
             _check_dots(min(*origins, *counters))
-            keys = self._merge_each(changes, known)
+            keys = self._merge_each(changes, ours)
         self._reserve(keys)
         cost = cost_of(rows)
         self._pending.note_size(incoming, len(rows), cost)
@@ -135,25 +213,32 @@ class RowMerge:
 
     def _replaces(self, keys: Sequence[Key]) -> bool:
         """Whether the source has seen every version that this node has of these rows."""
-        if self._incoming.vector and any(self._incoming.dots_of(keys)):  # from an earlier source
+        if self._earlier and any(self._incoming.dots_of(keys)):
             return False
-        seen = self._vector.get
-        return all(counter <= seen(origin, 0) for origin, counter in filter(None, self._dots.get_many(keys)))
+        return self._theirs.knowledge.held.includes_all(list(filter(None, self._dots.get_many(keys))))
 
-    def _merge_each(self, changes: ChangeColumns, known: Mapping[int, int]) -> Sequence[Key]:
+    def _merge_each(self, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
         """Apply the rules row by row. Return the keys that get a new row or dot."""
-        incoming = self._incoming
+        incoming, theirs = self._incoming, self._theirs
+        needs_rows = bool(ours.knowledge.filtered or theirs.knowledge.filtered)
         taken: list[tuple[Key, Row | None, Dot]] = []
-        found = zip(changes, incoming.dots_of(changes.keys), self._dots.get_many(changes.keys), strict=True)
-        for (key, row, origin, counter), coming, here in found:
-            dot, mine = (origin, counter), coming or here
-            if mine == dot or (mine is None and counter <= known.get(origin, 0)):
+        absent: list[Dot] = []
+        for (key, row, origin, counter), mine in zip(changes, self._own_dots(changes.keys), strict=True):
+            dot = origin, counter
+            if mine == dot:
                 continue
-            if mine is None or covers(self._vector, mine):
+            own_row = self._own_row(key) if mine and needs_rows else None
+            if mine is None and ours.has_seen(dot, row):
+                absent.append(dot)
+            elif mine is None or theirs.supersedes(dot, row, mine, own_row):
                 taken.append((key, row, dot))
                 self._count += 1
-            elif not covers(known, dot) and not self._settle(key, row, mine, taken):
+            elif dot in ours.knowledge.received or ours.supersedes(mine, own_row, dot, row):
+                continue
+            elif not self._settle(key, row, mine, taken):
                 self._conflicts.add(self._store, key, self._source, mine, dot)
+        if self._filter is None:
+            self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
         if not taken:
             return ()
         piece = Piece(*zip(*taken, strict=True))
@@ -163,7 +248,7 @@ class RowMerge:
     def _settle(self, key: Key, row: Row | None, mine: Dot, taken: list[tuple[Key, Row | None, Dot]]) -> bool:
         """Add the resolution of a conflict to `taken`, or return False if the user has to choose a side."""
         incoming = self._incoming
-        kept = incoming.writes[key] if key in incoming.writes else self._store.newest(key)
+        kept = self._own_row(key)
         if self._keep is None and not (kept is None and row is None):
             return False
         if self._keep == KEEP_SOURCE and not is_identical(kept, row):
@@ -179,21 +264,36 @@ class RowMerge:
         """Delete the rows that the source has seen and that its complete shipment lacks."""
         incoming = self._incoming
         own = chain.from_iterable(block.values() for _, block in self._dots.blocks_unknown_to({}))
-        earlier = (incoming.spilled or list(incoming.dots)) if incoming.vector else ()
+        earlier = (incoming.spilled or list(incoming.dots)) if self._earlier else ()
         for keys in pieces(chain(own, earlier)):
             absent = [key for key in keys if key not in present]
-            gone = []
-            for key, coming, here in zip(absent, incoming.dots_of(absent), self._dots.get_many(absent), strict=True):
-                if (dot := coming or here) and covers(self._vector, dot):
-                    if here:
-                        gone.append(key)
-                    else:
-                        incoming.discard(key)
-            incoming.add(Piece(gone, [None] * len(gone), [None] * len(gone)))
-            self._reserve(gone)
-            self._pending.note_size(incoming, len(gone), len(gone))
+            held = self._theirs.knowledge.held
+            gone = {key: dot for key, dot in zip(absent, self._own_dots(absent), strict=True) if dot and dot in held}
+            if (text := self._filter) is not None:
+                gone = {key: dot for key, dot in gone.items() if self._theirs.matches(text, self._own_row(key))}
+            self._remove(gone)
             yield len(keys)
             yield from self._spill_if_large()
+
+    def _remove(self, gone: Mapping[Key, Dot]) -> None:
+        """Remove rows without leaving tombstones."""
+        incoming, stored = self._incoming, []
+        for key, here in zip(gone, self._dots.get_many(list(gone)), strict=True):
+            if here:
+                stored.append(key)
+            else:
+                incoming.discard(key)
+        incoming.add(Piece(stored, [None] * len(stored), [None] * len(stored)))
+        self._reserve(stored)
+        self._pending.note_size(incoming, len(stored), len(stored))
+        if gone and self._filter is not None:
+            self._count += len(stored)
+            self._note_evicted(DotSet.of(gone.values()) & self._dots.knowledge.received)
+
+    def _note_evicted(self, dots: DotSet) -> None:
+        """These changes count as received, but a filter has removed their rows. This node cannot pass them on."""
+        if dots:
+            self._incoming.gained |= Knowledge(evicted=dots.bound)
 
     def _reserve(self, keys: Sequence[Key]) -> None:
         store, pending = self._store, self._pending

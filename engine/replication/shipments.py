@@ -1,20 +1,27 @@
 """Reads the changes that another node lacks from a snapshot, piece by piece.
 
 If the target may have missed tombstones that the source has removed, the first change is ``(None, floor, -1, 0)``.
-Such a shipment is complete: a missing row that the source's vector covers was deleted.
+Such a shipment is complete: a missing row that the source holds the dot of was deleted, or has left the filter.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
-from typing import Final
+from itertools import chain
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Block, Dots, covers_all
+from exdbsql.engine.mvcc.version_vectors import Block, Dots
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.replication.pieces import piece_rows, read_slices
 from exdbsql.engine.txn.reads import Reads
-from exdbsql.schema.base.shipment import Change, ChangeColumns, TableShipment
+from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.knowledge import Knowledge, merged
+from exdbsql.schema.base.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment
 from exdbsql.schema.model.dictionary import Dictionary
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.state import EngineState
 
 COMPLETE_ORIGIN: Final = -1
 
@@ -28,30 +35,81 @@ def form_of(store: TableStore, dictionary: Dictionary) -> str:
     return form if layout is None or len(layout.revisions) == 1 else f"{form} {layout.revisions[-1]}"
 
 
-def shipment_of(
-    store: TableStore, dots: Dots, known: Mapping[int, int], reads: Reads, dictionary: Dictionary
-) -> Iterator[TableShipment]:
-    """Capture the changes that `known` does not cover, under the commit lock. Reading the pieces needs no lock.
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """The dots of one table that are to be shipped.
 
-    `reads` must have the newest snapshot. There is at least one piece, because the vector is sent even without rows.
+    Attributes:
+        empty: a piece without changes.
+        marker: the first change of a complete shipment, or nothing.
     """
-    table, vector, form = store.name, dict(dots.vector), form_of(store, dictionary)
-    marker: list[Change] = []
-    if not covers_all(known, dots.floor):
-        marker, known = [(None, [list(pair) for pair in sorted(dots.floor.items())], COMPLETE_ORIGIN, 0)], {}
-    blocks = dots.blocks_unknown_to(known)
 
-    def read() -> Iterator[TableShipment]:
-        held: Sequence[Change] = ()
-        for keys, origins, counters in _columns(blocks):
+    store: TableStore
+    empty: TableShipment
+    marker: Sequence[Change]
+    blocks: Iterator[tuple[int, Block]]
+    row_filter: RowFilter | None
+
+    def read(self, reads: Reads) -> Iterator[TableShipment]:
+        """Yield at least one piece, without the lock. `reads` must have the snapshot of the selection."""
+        batches = self._batches(reads)
+        changes = next(batches, ())
+        if self.marker:
+            changes = [*self.marker, *changes]
+        for following in batches:
+            yield replace(self.empty, changes=changes, more=True)
+            changes = following
+        yield replace(self.empty, changes=changes)
+
+    def _batches(self, reads: Reads) -> Iterator[Sequence[Change]]:
+        store = self.store
+        for keys, origins, counters in _columns(self.blocks):
             for part, rows in read_slices(keys, partial(reads.get_each, store), is_on_disk=store.is_on_disk):
-                if held:
-                    yield TableShipment(table, vector, held, form, more=True)
                 changes = ChangeColumns(keys[part], rows, origins[part], counters[part])
-                held = changes if held or not marker else [*marker, *changes]
-        yield TableShipment(table, vector, held or marker, form)
+                yield changes if self.row_filter is None else self._filtered(changes, self.row_filter)
 
-    return read()
+    def _filtered(self, changes: ChangeColumns, row_filter: RowFilter) -> Sequence[Change]:
+        matches, matches_key = row_filter
+        if matches_key is not None:  # no row can move into or out of such a filter
+            return [change for change in changes if matches_key(change[0])]
+        rows = [row if row is None or matches(row) else EXCLUDED for row in changes.rows]
+        changes = replace(changes, rows=rows)
+        return [change for change in changes if change[1] is not EXCLUDED] if self.marker else changes
+
+
+def select(store: TableStore, dots: Dots, target: Knowledge, text: str | None, database: "EngineState") -> Selection:
+    """Capture the changes that `target` lacks under the row filter `text`. The caller holds the commit lock."""
+    own, known = dots.knowledge, target.under(text)
+    misses_deletes = bool(dots.floor) and not (DotSet.up_to(dots.floor) & own.held) <= known
+    if not any(map(target.bound.get, own.bound)):  # all rows travel anyway, and the excluded keys need not
+        is_complete = misses_deletes or (text is not None and bool(own))
+    else:  # after an eviction, the absence of a row proves nothing
+        is_complete = misses_deletes and not own.evicted
+    marker: list[Change] = []
+    if is_complete:
+        marker, known = [(None, [list(pair) for pair in sorted(dots.floor.items())], COMPLETE_ORIGIN, 0)], DotSet()
+    elif misses_deletes:  # the target must get them from another node
+        own = replace(own, evicted=merged(own.evicted, dots.floor))
+    empty = TableShipment(store.name, own, (), form_of(store, database.dictionary), row_filter=text)
+    row_filter = None if text is None else database.exchange.compile_filter(store, text)
+    blocks = chain(_blocks_in_gaps(dots, known), dots.blocks_unknown_to(known.bound))
+    return Selection(store, empty, marker, blocks, row_filter)
+
+
+def count_outside(dots: Dots, known: DotSet) -> int:
+    """Return the number of rows and tombstones whose dots are not in `known`. The caller holds the commit lock."""
+    return dots.count_unknown_to(known.bound) + sum(len(block) for _, block in _blocks_in_gaps(dots, known))
+
+
+def _blocks_in_gaps(dots: Dots, known: DotSet) -> Iterator[tuple[int, Block]]:
+    wanted = DotSet.up_to(known.bound) - known
+    if not wanted:
+        return iter(())
+    low = dots.vector | {origin: edges[0] for origin, edges in wanted.edges.items()}
+    return (
+        (origin, {counter: key for counter, key in block.items() if (origin, counter) in wanted})
+        for origin, block in dots.blocks_between(low, wanted.bound)
+    )
 
 
 def _columns(blocks: Iterator[tuple[int, Block]]) -> Iterator[tuple[list[Key], list[int], list[int]]]:

@@ -25,7 +25,7 @@ from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disk.store import staged_like
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, KeyDots, covers, merged
+from exdbsql.engine.mvcc.version_vectors import Dots, KeyDots
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.received_tables import replace_rows
 from exdbsql.engine.txn.commits import PreparedCommit, changes_of, reserve
@@ -35,6 +35,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.discarded_rows import report_doubtful, write_script
 from exdbsql.replication.local_changes import LocalChange, StreamedChanges, list_of, script_of
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import ClusterError, DdlNotSupportedError, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -284,13 +285,14 @@ class KeptTables:
                 rows = SpilledWrites(engine.disk, store)
             for batch in _restored_rows(old, store):
                 rows.update(batch)
+            known = Knowledge() if store.distributed is None else store.distributed.knowledge
             batches = _restored_dots(old, store)
             first = next(batches, []) if store.is_on_disk else list(chain.from_iterable(batches))
             engine.publish([(store, rows)], engine.head[1], [(store, first)] if first else ())
             for keyed in batches:
                 engine.publish([(store, {})], engine.head[1], [(store, keyed)])
             if store.distributed is not None and old.distributed is not None:
-                store.distributed.vector = merged(store.distributed.vector, old.distributed.vector)
+                store.distributed.knowledge = known | old.distributed.knowledge
                 store.distributed.floor = merged(store.distributed.floor, old.distributed.floor)
         engine.prune()
 
@@ -312,4 +314,9 @@ def _are_restored(old: TableStore, store: TableStore, keys: Sequence[Key]) -> li
     """For each key, whether `store` has no newer change than `old`."""
     if store.distributed is None or old.distributed is None:
         return [row is None for row in store.get_many(keys)]
-    return [dot is None or covers(old.distributed.vector, dot) for dot in store.distributed.get_many(keys)]
+    known = old.distributed.knowledge
+    received, filtered = known.received, known.filtered.values()
+    return [
+        dot is None or dot in received or (former is not None and any(dot in dots for dots in filtered))
+        for dot, former in zip(store.distributed.get_many(keys), old.distributed.get_many(keys), strict=True)
+    ]

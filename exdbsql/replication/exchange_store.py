@@ -63,14 +63,16 @@ class ClusterExchangeStore:
         else:
             yield from steps
 
-    def read_changes(self, wanted: Mapping[str, Vector]) -> Generator[TableShipment | None, None, None]:
+    def read_changes(
+        self, wanted: Mapping[str, Vector], filters: Mapping[str, str]
+    ) -> Generator[TableShipment | None, None, None]:
         """Yield the rows and tombstones that each table's vector does not cover.
 
         A durable node syncs them first, because a commit replayed from the log would get different dots (R10,
         version-vector merge).
         """
         sync = self._sync
-        with closing(self._exchange.read_changes(wanted)) as pieces:
+        with closing(self._exchange.read_changes(wanted, filters)) as pieces:
             for piece in pieces:
                 if piece is not None and sync is not None:
                     sync()

@@ -1,12 +1,24 @@
 """The values that the engine and the cluster pass to each other in SCATTER and GATHER."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Any, NamedTuple, Protocol, TypeAlias
+from typing import Any, Final, NamedTuple, Protocol, TypeAlias
+
+from exdbsql.schema.base.knowledge import Knowledge
 
 Change: TypeAlias = tuple[Any, Any, int, int]
 """(key, row or None for a tombstone, origin, counter). The last two are the dot."""
+
+EXCLUDED: Final = False
+"""Takes the place of a changed row that a filter rejects. The receiver may hold an earlier version that passed."""
+
+
+class RowFilter(NamedTuple):
+    """A compiled row filter. It has `matches_key` if it reads only the primary key."""
+
+    matches: Callable[[Any], bool]
+    matches_key: Callable[[Any], bool] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,9 +53,10 @@ class TableShipment:
     """A piece of the changes that a node sends of one table.
 
     Attributes:
-        vector: the sender's version vector. It is valid only for all pieces together.
+        vector: the sender's version vector or knowledge. It is valid only for all pieces together.
         form: equal on two nodes whose rows of the table mean the same.
         more: whether another piece of this table follows.
+        row_filter: the text of the filter that has selected the changes.
     """
 
     table: str
@@ -51,6 +64,12 @@ class TableShipment:
     changes: Sequence[Change]
     form: str = ""
     more: bool = False
+    row_filter: str | None = None
+
+    @property
+    def gain(self) -> Knowledge:
+        """What the receiver of all pieces adds to its knowledge."""
+        return Knowledge.of(self.vector).passed_on(self.row_filter)
 
 
 class ScratchMap(Protocol):

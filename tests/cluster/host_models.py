@@ -113,10 +113,10 @@ class ModelStore:
         ]
         return TableShipment(table, dict(self.vector[table]), changes)
 
-    def count_unknown_to(self, table: str, vector: Mapping[int, int]) -> int:
+    def count_unknown_to(self, table: str, vector: Mapping[int, int], row_filter=None) -> int:
         return len(self.changes_unknown_to(table, vector).changes) if table in self.rows else 0
 
-    def read_changes(self, wanted: Mapping[str, Mapping[int, int]]) -> Iterator[TableShipment]:
+    def read_changes(self, wanted: Mapping[str, Mapping[int, int]], filters) -> Iterator[TableShipment]:
         self.vectors(list(wanted))
         for whole in [self.changes_unknown_to(*one) for one in wanted.items()]:
             for start in range(0, max(1, len(whole.changes)), 1000):

@@ -59,7 +59,7 @@ def vector_of_what_was_dropped() -> AbstractContextManager[object]:
         yield from finish(self, operation, commit)
         for one in () if pending is None or commit else pending.incoming.values():
             if one.store.distributed is not None:
-                one.store.distributed.vector = merged(one.store.distributed.vector, one.vector)
+                one.store.distributed.vector = merged(one.store.distributed.vector, one.gained)
 
     return patch.object(Exchange, "finish", hasty)
 
@@ -73,8 +73,8 @@ def vector_without_its_last_row() -> AbstractContextManager[object]:
     """A shipment says that its source has one change more than it brings."""
     read = Exchange.read_changes
 
-    def ahead(self: Exchange, wanted: Any) -> Any:
-        return (one if one.more else replace(one, changes=one.changes[:-1]) for one in read(self, wanted))
+    def ahead(self: Exchange, *wanted: Any) -> Any:
+        return (one if one.more else replace(one, changes=one.changes[:-1]) for one in read(self, *wanted))
 
     return patch.object(Exchange, "read_changes", ahead)
 

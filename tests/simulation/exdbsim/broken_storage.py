@@ -65,4 +65,6 @@ def own_part_is_not_in_snapshots() -> AbstractContextManager[object]:
 
 def shipped_before_it_is_synced() -> AbstractContextManager[object]:
     """Others have rows by dots that a crash takes back."""
-    return patch.object(ClusterExchangeStore, "read_changes", lambda self, wanted: self._exchange.read_changes(wanted))
+    return patch.object(
+        ClusterExchangeStore, "read_changes", lambda self, *wanted: self._exchange.read_changes(*wanted)
+    )

@@ -1,0 +1,46 @@
+"""Tells from a node's knowledge which versions of a row it has seen (R10 in docs/consensus.md)."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from exdbsql.engine.mvcc.version_vectors import Dot, covers, node_of
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.base.shipment import RowFilter
+from exdbsql.schema.errors import Error
+
+
+@dataclass(frozen=True, slots=True)
+class Causality:
+    """One node's view of one table. The methods read their row arguments only if the node has used filters."""
+
+    node_id: int
+    knowledge: Knowledge
+    compile_filter: Callable[[str], RowFilter]
+
+    def has_seen(self, dot: Dot, row: Row | None) -> bool:
+        """Whether the node has received this version of a row, or a later one."""
+        if dot in self.knowledge.received:
+            return True
+        filtered = self.knowledge.filtered
+        return bool(filtered) and any(dot in dots and self.matches(text, row) for text, dots in filtered.items())
+
+    def supersedes(self, dot: Dot, row: Row | None, other_dot: Dot, other_row: Row | None) -> bool:
+        """Whether the version that the node holds replaces another version of that row.
+
+        A node may have seen the other version without keeping it: it has evicted the row, or a filter has brought the
+        tombstone of a row that it lacked. It could not compare later arrivals with that version. Only its own changes
+        therefore replace it.
+        """
+        if dot[0] == other_dot[0]:
+            return dot[1] > other_dot[1]
+        if node_of(dot[0]) == self.node_id:
+            return self.has_seen(other_dot, row if other_row is None else other_row)
+        return not covers(self.knowledge.evicted, other_dot) and self.has_seen(other_dot, other_row)
+
+    def matches(self, text: str, row: Row | None) -> bool:
+        """Whether a row passes a filter. It does not if the filter fails for it, or reads a dropped column."""
+        try:
+            return row is not None and self.compile_filter(text).matches(row)
+        except Error:
+            return False

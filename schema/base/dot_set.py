@@ -1,0 +1,85 @@
+"""Sets of dots, as ranges of counters. A dot is (origin, counter), and names one change of a DISTRIBUTED row."""
+
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, field
+from operator import and_, gt, or_
+from typing import TypeAlias
+
+Edges: TypeAlias = tuple[int, ...]
+"""Ascending bounds of ranges: (0, 4, 6, 9) stands for the counters 1 to 4 and 7 to 9."""
+
+
+@dataclass(frozen=True, slots=True)
+class DotSet:
+    """An immutable set of dots. `edges` has no entry for an origin without dots."""
+
+    edges: Mapping[int, Edges] = field(default_factory=dict)
+
+    @staticmethod
+    def up_to(vector: Mapping[int, int]) -> "DotSet":
+        """Return the dots that a version vector covers."""
+        return DotSet({origin: (0, counter) for origin, counter in vector.items() if counter})
+
+    @staticmethod
+    def of(dots: Iterable[tuple[int, int]]) -> "DotSet":
+        """Return the set of these dots."""
+        edges: dict[int, set[int]] = {}
+        for origin, counter in set(dots):  # the common edge of two neighbours cancels out
+            edges.setdefault(origin, set()).symmetric_difference_update((counter - 1, counter))
+        return DotSet({origin: tuple(sorted(found)) for origin, found in edges.items()})
+
+    def __bool__(self) -> bool:
+        return bool(self.edges)
+
+    def __contains__(self, dot: tuple[int, int]) -> bool:
+        return bisect_left(self.edges.get(dot[0], ()), dot[1]) % 2 == 1
+
+    def __or__(self, other: "DotSet") -> "DotSet":
+        return self._combine(other, or_) if other else self
+
+    def __and__(self, other: "DotSet") -> "DotSet":
+        return self._combine(other, and_)
+
+    def __sub__(self, other: "DotSet") -> "DotSet":
+        return self._combine(other, gt) if other else self
+
+    def __le__(self, other: "DotSet") -> bool:
+        return not self - other
+
+    @property
+    def bound(self) -> dict[int, int]:
+        """The least version vector that covers the set."""
+        return {origin: edges[-1] for origin, edges in self.edges.items()}
+
+    def includes_all(self, dots: Collection[tuple[int, int]]) -> bool:
+        """Whether each of these dots is in the set."""
+        if not dots:
+            return True
+        (origin, low), (last_origin, high) = min(dots), max(dots)
+        edges = self.edges.get(origin, ())
+        if origin == last_origin and bisect_left(edges, low) == bisect_left(edges, high):
+            return (origin, low) in self
+        return all(map(self.__contains__, dots))
+
+    def limited(self, count: int) -> "DotSet":
+        """Return a subset with at most `count` ranges for each origin: the first one and the last ones."""
+        return DotSet({origin: edges[:2] + edges[2:][2 - 2 * count :] for origin, edges in self.edges.items()})
+
+    def _combine(self, other: "DotSet", includes: Callable[[bool, bool], bool]) -> "DotSet":
+        found = (
+            (origin, _combined(self.edges.get(origin, ()), other.edges.get(origin, ()), includes))
+            for origin in {**self.edges, **other.edges}
+        )
+        return DotSet({origin: edges for origin, edges in found if edges})
+
+
+def _combined(left: Edges, right: Edges, includes: Callable[[bool, bool], bool]) -> Edges:
+    if left == right or not left or not right:
+        return (left or right) if includes(bool(left), bool(right)) else ()
+    result: list[int] = []
+    for edge in sorted({*left, *right}):
+        is_inside = includes(bisect_left(left, edge + 1) % 2 == 1, bisect_left(right, edge + 1) % 2 == 1)
+        if is_inside != (len(result) % 2 == 1):
+            result.append(edge)
+    return tuple(result)

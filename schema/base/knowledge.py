@@ -1,0 +1,138 @@
+"""What a node has received of a DISTRIBUTED table (R10 in docs/consensus.md).
+
+A version vector says that a node has every change up to a counter. Row filters and eviction make a *partial replica*,
+for which that is false. `Knowledge` is a version vector with these exceptions.
+
+Knowledge may understate. The cost is a row that travels again, or a conflict that is reported without need.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import Any, Final
+
+import msgpack
+
+from exdbsql.schema.base.dot_set import DotSet
+
+MAX_FILTERS: Final = 64
+"""A table remembers this many filters, and forgets the one that has brought nothing for longest."""
+
+MAX_RANGES: Final = 1024
+"""The most ranges of one origin in one set."""
+
+
+def merged(vector: Mapping[int, int], other: Mapping[int, int]) -> dict[int, int]:
+    """The least vector that covers what either does."""
+    result = dict(vector)
+    if other.items() <= vector.items():
+        return result
+    for origin, counter in other.items():
+        if counter > result.get(origin, 0):
+            result[origin] = counter
+    return result
+
+
+@dataclass(frozen=True, eq=False)
+class Knowledge(Mapping[int, int]):
+    """The changes that a node has received. As a mapping, it is the version vector up to the first gap.
+
+    To receive a change means to get it, or a later change of its row.
+
+    Attributes:
+        bound: covers every dot that the node has heard of.
+        gaps: the dots under `bound` that it has not received, or only through a filter.
+        filtered: by the text of a row filter, the dots that it has received if their rows match.
+        evicted: a received row that this vector covers may be absent although nobody has deleted it.
+    """
+
+    bound: Mapping[int, int] = field(default_factory=dict)
+    gaps: DotSet = field(default_factory=DotSet)
+    filtered: Mapping[str, DotSet] = field(default_factory=dict)
+    evicted: Mapping[int, int] = field(default_factory=dict)
+
+    @staticmethod
+    def of(vector: Mapping[int, int]) -> "Knowledge":
+        """Return the knowledge that a version vector stands for."""
+        return vector if isinstance(vector, Knowledge) else Knowledge(vector)
+
+    def __getitem__(self, origin: int) -> int:
+        gaps = self.gaps.edges.get(origin)
+        return gaps[0] if gaps else self.bound[origin]
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self.bound)
+
+    def __len__(self) -> int:
+        return len(self.bound)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Mapping) and self._fields() == Knowledge.of(other)._fields()
+
+    def _fields(self) -> tuple[object, ...]:
+        return self.bound, self.gaps, self.filtered, self.evicted
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether a version vector cannot express it."""
+        return bool(self.gaps or self.filtered or self.evicted)
+
+    @cached_property
+    def received(self) -> DotSet:
+        """The dots that were received without a filter."""
+        return DotSet.up_to(self.bound) - self.gaps
+
+    @cached_property
+    def held(self) -> DotSet:
+        """The received dots whose rows are certainly not evicted."""
+        return self.received - DotSet.up_to(self.evicted)
+
+    def under(self, row_filter: str | None) -> DotSet:
+        """Return the dots that a shipment with this filter can omit."""
+        return self.received if row_filter is None else self.received | self.filtered.get(row_filter, DotSet())
+
+    def passed_on(self, row_filter: str | None, dots: DotSet | None = None) -> "Knowledge":
+        """Return what a receiver gains from a shipment of this node: `dots`, or by default all that are held."""
+        everything, dots = DotSet.up_to(self.bound), self.held if dots is None else dots
+        if row_filter is None:
+            return Knowledge(self.bound, everything - dots)
+        return Knowledge(self.bound, everything, {row_filter: dots})
+
+    def __or__(self, other: "Knowledge") -> "Knowledge":
+        bound, evicted = merged(self.bound, other.bound), merged(self.evicted, other.evicted)
+        if not (self.gaps or other.gaps):
+            return Knowledge(bound, evicted=evicted)
+        received = (self.received | other.received).limited(MAX_RANGES)
+        filtered = dict(self.filtered)
+        for text, dots in other.filtered.items():
+            filtered[text] = (filtered.pop(text, DotSet()) | dots).limited(MAX_RANGES)
+        needed = [(text, dots) for text, dots in filtered.items() if not dots <= received]
+        return Knowledge(bound, DotSet.up_to(bound) - received, dict(needed[-MAX_FILTERS:]), evicted)
+
+    def to_wire(self) -> Any:
+        """Encode a version vector as a list of pairs, and partial knowledge as bytes."""
+        bound = list(self.bound.items())
+        if not self.is_partial:
+            return bound
+        filtered = [(text, list(dots.edges.items())) for text, dots in self.filtered.items()]
+        return msgpack.packb([bound, list(self.gaps.edges.items()), filtered, list(self.evicted.items())])
+
+    @staticmethod
+    def from_wire(wire: Any) -> "Knowledge":
+        """Decode the result of `to_wire`. Raises ValueError or TypeError if it is malformed."""
+        if not isinstance(wire, bytes):
+            return Knowledge(_vector(wire))
+        bound, gaps, filtered, evicted = msgpack.unpackb(wire)
+        sets = {str(text): _dot_set(edges) for text, edges in filtered}
+        return Knowledge(_vector(bound), _dot_set(gaps), sets, _vector(evicted))
+
+
+def _vector(pairs: Any) -> dict[int, int]:
+    return {int(origin): int(counter) for origin, counter in pairs}
+
+
+def _dot_set(pairs: Any) -> DotSet:
+    found = {int(origin): tuple(map(int, edges)) for origin, edges in pairs}
+    if any(not edges or len(edges) % 2 or list(edges) != sorted(set(edges)) for edges in found.values()):
+        raise ValueError("the ranges of a dot set are not ascending pairs")
+    return DotSet(found)
