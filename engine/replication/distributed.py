@@ -40,7 +40,7 @@ from exdbsql.schema.errors import IntegrityError, NotSupportedError, Operational
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.database import Database
 
 T = TypeVar("T")
 Shipped = Sequence[tuple[int, Iterable[TableShipment]]]
@@ -63,7 +63,7 @@ class Exchange:
         compile_filter: compiles the text of a row filter for a table. The query layer sets it.
     """
 
-    def __init__(self, database: "EngineState") -> None:
+    def __init__(self, database: "Database") -> None:
         self.staged: dict[str, PreparedExchange] = {}
         self.pause: Callable[[], None] = lambda: None
         self.compile_filter: Callable[[TableStore, str], RowFilter] = _no_compiler

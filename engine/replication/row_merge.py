@@ -40,7 +40,7 @@ from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.database import Database
 
 KEEP_SOURCE: Final = "source"
 KEEP_TARGET: Final = "target"
@@ -51,7 +51,7 @@ class RowMerge:
 
     def __init__(
         self,
-        database: "EngineState",
+        database: "Database",
         pending: PreparedExchange,
         incoming: Incoming,
         dots: Dots,

@@ -21,7 +21,7 @@ from exdbsql.schema.base.shipment import EXCLUDED, Change, ChangeColumns, RowFil
 from exdbsql.schema.model.dictionary import Dictionary
 
 if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.database import Database
 
 COMPLETE_ORIGIN: Final = -1
 
@@ -77,7 +77,7 @@ class Selection:
         return [change for change in changes if change[1] is not EXCLUDED] if self.marker else changes
 
 
-def select(store: TableStore, dots: Dots, target: Knowledge, text: str | None, database: "EngineState") -> Selection:
+def select(store: TableStore, dots: Dots, target: Knowledge, text: str | None, database: "Database") -> Selection:
     """Capture the changes that `target` lacks under the row filter `text`. The caller holds the commit lock."""
     own, known = dots.knowledge, target.under(text)
     misses_deletes = bool(dots.floor) and not (DotSet.up_to(dots.floor) & own.held) <= known
