@@ -295,6 +295,7 @@ class ClusterParams:
     listen: str | None = None
     secret: str | None = field(default=None, repr=False)
     secret_required: bool = True
+    hub_only: bool = False
     tcp: TcpParameters = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -306,6 +307,8 @@ class ClusterParams:
         self._check_numbers()
         check_secret(self.secret)
         check_bool("secret_required", self.secret_required)
+        if check_bool("hub_only", self.hub_only):
+            self._check_site()
         if self.listen is not None:
             self._check_listen(check_str("listen", self.listen))
         if self.window is not None and not isinstance(self.window, ClusterWindow):
@@ -329,6 +332,14 @@ class ClusterParams:
         if self.nwtype == "MPI" and self.nwparams:
             names = ", ".join(map(str, self.nwparams))
             raise wrong("nwparams", f'{names}: for TCP only, and nwtype is "MPI"', "leave nwparams out")
+
+    def _check_site(self) -> None:
+        if self.nwtype == "MPI":
+            raise wrong("hub_only", 'is for TCP only, and nwtype is "MPI"')
+        if rank := self.nodes[self.nodeId].qrank:
+            raise wrong("hub_only", f"needs qrank 0, but node {self.nodeId} has qrank {rank}")
+        if self.quorumCallback is not None:
+            raise wrong("hub_only", "cannot be combined with quorumCallback, under which any node can lead")
 
     def _check_listen(self, listen: str) -> None:
         if self.nwtype == "MPI":

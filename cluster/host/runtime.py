@@ -640,6 +640,12 @@ class Runtime:
         """All members of the cluster."""
         return self.replica.core.configuration.ids()
 
+    def neighbours(self) -> frozenset[int]:
+        """The other members that this node is meant to be connected to, whether or not they are online."""
+        configuration = self.replica.core.configuration
+        others = configuration.ids() - {self.node_id}
+        return frozenset(filter(configuration.rank, others)) if self.params.hub_only else others
+
     def waits_for(self) -> str:
         """What this node waits for before it is ready; "" where it is."""
         return self.status.waiting_for

@@ -245,6 +245,7 @@ class ClusterSection(_Section):
     secret: str | None = Field(default=None, repr=False)
     secret_file: str | None = Field(default=None, min_length=1)
     secret_required: bool = True
+    hub_only: bool = False
 
     @model_validator(mode="after")
     def _own_entry(self) -> "ClusterSection":
