@@ -448,9 +448,9 @@ class Replication:
         if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
             self.prefer_level(ENTRY_INDEX_KEYS)
         if (catalog := transaction.catalog) is not None and any(
-            new and new.storage != "auto" for _, new in changed_tables(catalog.base, catalog.dictionary)
+            new and new.has_parameters for _, new in changed_tables(catalog.base, catalog.dictionary)
         ):
-            self.node.require_level(LEVEL_3_DDL, "the storage parameter of a table")
+            self.node.require_level(LEVEL_3_DDL, "the on_conflict or storage parameter of a table")
         self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
 
     def prefer_level(self, level: int) -> None:

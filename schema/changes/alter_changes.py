@@ -35,6 +35,7 @@ from exdbsql.schema.changes.view_dependencies import (
     without_views_using,
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.ddl_actions import (
     AddColumn,
     AddConstraint,
@@ -176,6 +177,9 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
     if action.if_exists and not table.has_column(name):
         return dictionary
     column_of(table, name)
+    if table.on_conflict.column == name and not action.cascade:
+        line = f"parameter on_conflict of table {table.name} depends on column {name}"
+        raise in_use(f"column {name} of table {table.name}", [line])
     dictionary = without_views_using(dictionary, table.name, name, cascade=action.cascade)
     for column in table.columns:
         if column.generated is not None and name in referenced_columns(column.generated) and column.name != name:
@@ -202,6 +206,7 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
         uniques=tuple(key for key in table.uniques if key not in lost),
         checks=tuple(check for check in table.checks if name not in referenced_columns(check.expression)),
         foreign_keys=tuple(key for key in table.foreign_keys if name not in key.columns),
+        on_conflict=NO_POLICY if table.on_conflict.column == name else table.on_conflict,
     )
     owned = [one.name for one in dictionary.sequences_of(table.name) if one.owned_by == (table.name, name)]
     changed = with_table(
@@ -240,9 +245,8 @@ def _set_storage(dictionary: "Dictionary", table: Table, action: StorageSetting)
     if action.index is not None and action.index not in indexes:
         message = f'index "{action.index}" for table "{table.name}" does not exist'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=did_you_mean(action.index, indexes))
-    if action.storage is None or action.storage == table.storage:
-        return dictionary
-    return with_table(dictionary, replace(table, storage=action.storage))
+    made = replace(table, storage=action.storage or table.storage, on_conflict=action.on_conflict or table.on_conflict)
+    return dictionary if made == table else with_table(dictionary, made)
 
 
 def _drop_constraint(dictionary: "Dictionary", table: Table, action: DropConstraint) -> "Dictionary":

@@ -90,6 +90,7 @@ def _renamed(table: Table, old: str, new: str) -> Table:
         ),
         primary_key=key(table.primary_key) if table.primary_key else None,
         uniques=tuple(map(key, table.uniques)),
+        on_conflict=replace(table.on_conflict, column=new) if table.on_conflict.column == old else table.on_conflict,
         checks=tuple(replace(check, expression=_text(check.expression, old, new)) for check in table.checks),
         foreign_keys=tuple(
             replace(

@@ -1,6 +1,6 @@
 """Reads the clauses that control PostgreSQL's physical storage.
 
-They cannot change a result. Only a table's parameter ``storage``, which PostgreSQL lacks, is stored.
+Only a table's parameters ``storage`` and ``on_conflict``, which PostgreSQL lacks, are stored.
 """
 
 from typing import Final, cast, get_args
@@ -9,6 +9,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed, parse_policy
 from exdbsql.schema.model.ddl_actions import StorageSetting
 from exdbsql.schema.model.table import StorageOption
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS, COLLATION_HINT, is_collation
@@ -42,12 +43,14 @@ def _read_parameter(reader: TokenReader, any_name: bool, of_table: bool) -> tupl
         sign = "-" if reader.accept_symbol("-") else ""
         if (following := reader.peek()) is None or following.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER):
             raise reader.syntax_error(expected="a value")
-        value = sign + reader.take().value.lower()
+        value = sign + reader.take().value
+    if name != "on_conflict":  # it can contain a quoted name
+        value = value.lower()
     if name == "check_option":
         raise reader.not_supported("WITH CHECK OPTION", at=token)
     if name == "oids" and value not in ("false", "off", "0"):
         raise reader.not_supported("WITH OIDS", at=token)
-    known = (*_PARAMETERS, "storage") if of_table else _PARAMETERS
+    known = (*_PARAMETERS, "storage", "on_conflict") if of_table else _PARAMETERS
     if not (any_name or name in known or name.startswith(("autovacuum_", "vacuum_"))):
         with reader.at(token):
             code, hint = sqlstate.INVALID_PARAMETER_VALUE, did_you_mean(name, known)
@@ -55,25 +58,34 @@ def _read_parameter(reader: TokenReader, any_name: bool, of_table: bool) -> tupl
     return name, value
 
 
-def read_table_parameters(reader: TokenReader) -> StorageOption | None:
-    """Consume the parameters of a table, and return the value of ``storage`` or None."""
+def read_table_parameters(reader: TokenReader) -> StorageSetting:
+    """Consume the parameters of a table, and return those that have an effect."""
     token = reader.peek()
-    value = read_parameters(reader, of_table=True).get("storage")
-    if value not in (None, *get_args(StorageOption)):
-        with reader.at(token):
+    found = read_parameters(reader, of_table=True)
+    with reader.at(token):
+        if (storage := found.get("storage")) not in (None, *get_args(StorageOption)):
             raise ProgrammingError(
-                f'invalid value for enum option "storage": {value}',
+                f'invalid value for enum option "storage": {storage}',
                 sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
                 detail='Valid values are "auto", "memory", and "disk".',
             )
-    return cast(StorageOption | None, value)
+        policy = parse_policy(found["on_conflict"]) if "on_conflict" in found else None
+    return StorageSetting(storage=cast(StorageOption | None, storage), on_conflict=policy)
 
 
-def accept_table_parameters(reader: TokenReader) -> StorageOption:
-    """Consume an optional ``WITH (...)`` of a table, and return its storage option."""
+def accept_table_parameters(reader: TokenReader) -> StorageSetting:
+    """Consume an optional ``WITH (...)`` of a table."""
     if reader.next_is("with", "oids"):
         raise reader.not_supported("WITH OIDS")
-    return (read_table_parameters(reader) if reader.accept("with") else None) or "auto"
+    return read_table_parameters(reader) if reader.accept("with") else StorageSetting()
+
+
+def accept_view_parameters(reader: TokenReader) -> StorageOption:
+    """Consume an optional ``WITH (...)`` of a materialized view, and return its storage option."""
+    parameters = accept_table_parameters(reader)
+    if parameters.on_conflict is not None:
+        raise not_distributed()
+    return parameters.storage or "auto"
 
 
 def accept_parameters(reader: TokenReader) -> None:
@@ -156,9 +168,11 @@ def read_table_setting(reader: TokenReader) -> StorageSetting | None:
         return StorageSetting(index=reader.name("an index name"))
     if (following := reader.peek(1)) is not None and following.is_symbol("("):
         if reader.accept("set"):
-            return StorageSetting(storage=read_table_parameters(reader))
+            return read_table_parameters(reader)
         if reader.accept("reset"):
-            return StorageSetting(storage="auto" if "storage" in read_parameters(reader, of_table=True) else None)
+            names = read_parameters(reader, of_table=True)
+            policy = NO_POLICY if "on_conflict" in names else None
+            return StorageSetting(storage="auto" if "storage" in names else None, on_conflict=policy)
     fixed = (
         "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap",
         "replica identity default", "replica identity full", "replica identity nothing",

@@ -14,10 +14,12 @@ from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.names import read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.storage import accept_table_parameters, accept_tablespace
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.conflict_policy import NO_POLICY
+from exdbsql.schema.model.ddl_actions import StorageSetting
 from exdbsql.schema.model.ddl_statements import CreateTable, CreateTableLike, LikeClause
 from exdbsql.schema.model.expressions import check_expression, generated_expression
 from exdbsql.schema.model.sequences import SequenceOptions
-from exdbsql.schema.model.table import Check, Column, OnCommit, StorageOption, Table, TableKind
+from exdbsql.schema.model.table import Check, Column, OnCommit, Table, TableKind
 from exdbsql.schema.model.table_rules import (
     require_key_column,
     require_new_column,
@@ -72,16 +74,16 @@ def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
     head = reader.text[create.start : reader.offset]
     elements, clauses = _read_elements(reader, draft)
     tail_start = reader.previous_end()
-    storage = accept_storage(reader)
+    parameters = accept_storage(reader)
     on_commit = None
     if is_temporary:
         on_commit = read_on_commit(reader) or OnCommit.PRESERVE_ROWS
         accept_tablespace(reader)
         _refuse_options(reader)
     else:
-        kind, storage = _read_options(reader, kind, storage)
+        kind, parameters = _read_options(reader, kind, parameters)
     table = Table(0, draft.name, TableKind.REPLICATED, ()) if clauses else _finish(reader, draft, kind)
-    table = replace(table, storage=storage)
+    table = replace(table, storage=parameters.storage or "auto", on_conflict=parameters.on_conflict or NO_POLICY)
     if on_commit is not None:
         table = replace(table, kind=TableKind.LOCAL, on_commit=on_commit)
     if clauses:
@@ -113,28 +115,31 @@ def read_on_commit(reader: TokenReader) -> OnCommit | None:
 
 
 def _read_options(
-    reader: TokenReader, kind: Token | None, storage: StorageOption
-) -> tuple[Token | None, StorageOption]:
+    reader: TokenReader, kind: Token | None, parameters: StorageSetting
+) -> tuple[Token | None, StorageSetting]:
     """What follows the closing parenthesis: the kind, if it was not given before the word TABLE."""
     if second := reader.accept_one_of(*_KIND_WORDS):
         if kind is not None:
             with reader.at(second):
                 raise ProgrammingError("the table kind is specified more than once", sqlstate=sqlstate.SYNTAX_ERROR)
         kind = second
-        storage = storage if (later := accept_storage(reader)) == "auto" else later
+        later = accept_storage(reader)
+        parameters = StorageSetting(
+            storage=later.storage or parameters.storage, on_conflict=later.on_conflict or parameters.on_conflict
+        )
     _refuse_options(reader)
     token = reader.peek()
     if token is not None and token.is_word("engine", "strict"):
         raise reader.syntax_error(hint=f"The column list can be followed by {', '.join(k.value for k in TableKind)}.")
-    return kind, storage
+    return kind, parameters
 
 
-def accept_storage(reader: TokenReader) -> StorageOption:
-    """Consume the access method, storage parameters and tablespace of a table. Return its storage option."""
+def accept_storage(reader: TokenReader) -> StorageSetting:
+    """Consume the access method, storage parameters and tablespace of a table. Return the parameters."""
     reader.accept("using", "heap")
-    storage = "auto" if reader.accept("without", "oids") else accept_table_parameters(reader)
+    parameters = StorageSetting() if reader.accept("without", "oids") else accept_table_parameters(reader)
     accept_tablespace(reader)
-    return storage
+    return parameters
 
 
 def _refuse_options(reader: TokenReader) -> None:

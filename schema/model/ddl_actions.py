@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import TypeAlias
 
+from exdbsql.schema.model.conflict_policy import ConflictPolicy
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Check, Column, ForeignKey, Identity, IndexDef, StorageOption, UniqueKey
 from exdbsql.schema.model.triggers import Firing
@@ -161,11 +162,15 @@ class DropIdentity:
 
 @dataclass(frozen=True, slots=True)
 class StorageSetting:
-    """An action such as ``SET STORAGE`` or ``CLUSTER ON``. The column or index must exist. Only `storage` has an effect."""
+    """An action such as ``SET STORAGE`` or ``CLUSTER ON``. The column or index must exist.
+
+    Only `storage` and `on_conflict` have an effect.
+    """
 
     column: str | None = None
     index: str | None = None
     storage: StorageOption | None = None
+    on_conflict: ConflictPolicy | None = None
 
 
 @dataclass(frozen=True, slots=True)

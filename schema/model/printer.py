@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from exdbsql.schema.base.identifiers import combined_name, quote_name, quote_names, quote_text
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.domains import create_domain_sql
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
@@ -51,18 +52,20 @@ def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: 
     indexes = list(indexes)
     lines += [_named_exclusion(index) for index in indexes if index.exclusion]
     body = ",\n    ".join(lines)
-    statements = [
-        f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){storage_clause(table.storage)}{ending};"
-    ]
+    parameters = storage_clause(table.storage, table.on_conflict)
+    statements = [f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){parameters}{ending};"]
     if table.query is not None:
         head = f"CREATE MATERIALIZED VIEW {quote_name(table.name)} (\n    {body}\n)"
-        statements = [f"{head}{storage_clause(table.storage)} AS {table.query};"]
+        statements = [f"{head}{parameters} AS {table.query};"]
     return "\n".join(statements + [f"{create_index_sql(index)};" for index in indexes if not index.exclusion] + added)
 
 
-def storage_clause(storage: StorageOption) -> str:
-    """The WITH clause of a storage option, after a space. The default has none."""
-    return "" if storage == "auto" else f" WITH (storage = {storage})"
+def storage_clause(storage: StorageOption, on_conflict: ConflictPolicy = NO_POLICY) -> str:
+    """The WITH clause of a table's parameters, after a space. The defaults have none."""
+    parameters = [] if storage == "auto" else [f"storage = {storage}"]
+    if on_conflict != NO_POLICY:
+        parameters.append(f"on_conflict = {quote_text(str(on_conflict))}")
+    return f" WITH ({', '.join(parameters)})" if parameters else ""
 
 
 def _split_constraints(table: Table) -> tuple[Table, list[str]]:

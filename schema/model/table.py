@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final, Literal
 
+from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -232,6 +233,7 @@ class Table:
         is_populated: False for a materialized view that was created or refreshed WITH NO DATA.
         enforces_references: False after DISABLE TRIGGER ALL. Its changes then cause no foreign key checks or actions.
         storage: where the nodes keep its rows.
+        on_conflict: how an exchange resolves the conflicts of a DISTRIBUTED table.
     """
 
     id: int
@@ -247,6 +249,12 @@ class Table:
     is_populated: bool = True
     enforces_references: bool = True
     storage: StorageOption = "auto"
+    on_conflict: ConflictPolicy = NO_POLICY
+
+    @property
+    def has_parameters(self) -> bool:
+        """Whether `storage` or `on_conflict` is set."""
+        return self.storage != "auto" or self.on_conflict != NO_POLICY
 
     @property
     def is_temporary(self) -> bool:

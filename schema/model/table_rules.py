@@ -12,13 +12,24 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import check_name, combined_name, did_you_mean
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import SEPARATOR, bare_name, sibling_name
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed
 from exdbsql.schema.model.expressions import called_function, check_expression, referenced_columns
 from exdbsql.schema.model.extensions import is_member_call
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.stored_calls import trees
-from exdbsql.schema.model.table import ORDERED_METHODS, Check, ForeignKey, IndexColumn, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.table import (
+    ORDERED_METHODS,
+    Check,
+    ForeignKey,
+    IndexColumn,
+    IndexDef,
+    Table,
+    TableKind,
+    UniqueKey,
+)
 from exdbsql.schema.syntax import nodes
+from exdbsql.schema.types.collations import is_icu
 from exdbsql.schema.types.sql_types import JSON, SqlType
 
 MAX_COLUMNS: Final = 1600
@@ -80,9 +91,27 @@ def complete_table(table: Table, taken: Container[str]) -> Table:
         types[column.name] = column.type
     for key in table.unique_keys:
         _check_key(key.columns, types)
+    _check_policy(table)
     primary = table.declared_primary_key.columns if table.declared_primary_key else ()
     columns = tuple(replace(c, not_null=True) if c.name in primary and not c.not_null else c for c in table.columns)
     return _name_constraints(replace(table, columns=columns), taken)
+
+
+def _check_policy(table: Table) -> None:
+    if table.on_conflict != NO_POLICY and table.kind is not TableKind.DISTRIBUTED:
+        raise not_distributed()
+    if (name := table.on_conflict.column) is None:
+        return
+    if not table.has_column(name):
+        message, hint = f'column "{name}" named in on_conflict does not exist', did_you_mean(name, table.column_names)
+        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN, hint=hint)
+    column = table.column(name)
+    if not column.type.has_order:
+        message = f'on_conflict cannot compare column "{name}": the type {column.type} has no order'
+        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_FUNCTION)
+    if is_icu(column.collation):
+        message = f'on_conflict cannot compare column "{name}", which has an ICU collation'
+        raise NotSupportedError(message, detail="Its order can differ between the nodes.")
 
 
 @overridable

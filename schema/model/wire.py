@@ -10,6 +10,7 @@ from typing import Any
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.manifests import listing
+from exdbsql.schema.model.conflict_policy import NO_POLICY, parse_policy
 from exdbsql.schema.model.table import (
     Check,
     Column,
@@ -36,7 +37,7 @@ def table_to_wire(table: Table) -> list[Any]:
 
     The last fields are omitted where they have their defaults.
     """
-    is_plain = table.enforces_references and table.storage == "auto"
+    is_plain = table.enforces_references and not table.has_parameters
     return [
         table.id,
         table.name,
@@ -48,7 +49,8 @@ def table_to_wire(table: Table) -> list[Any]:
         [_foreign_key_to_wire(key) for key in table.foreign_keys],
         *(() if table.query is None and is_plain else (table.query, table.is_populated)),
         *(() if is_plain else (table.enforces_references,)),
-        *(() if table.storage == "auto" else (table.storage,)),
+        *((table.storage,) if table.has_parameters else ()),
+        *(() if table.on_conflict == NO_POLICY else (str(table.on_conflict),)),
     ]
 
 
@@ -79,7 +81,7 @@ def table_for_released_clients(table: Table) -> Table:
         else one
         for one in table.columns
     )
-    return replace(table, columns=columns, storage="auto")
+    return replace(table, columns=columns, storage="auto", on_conflict=NO_POLICY)
 
 
 def _has_structure(t: SqlType) -> bool:
@@ -117,6 +119,7 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
         is_populated=bool(is_populated),
         enforces_references=all(options[:1]),
         storage=options[1] if options[1:] else "auto",
+        on_conflict=parse_policy(_text(options[2])) if options[2:] else NO_POLICY,
     )
 
 

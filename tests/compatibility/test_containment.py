@@ -82,7 +82,7 @@ def test_the_optional_fields_that_level_1_lacks():
     }  # Level 1 parses and discards them.
     exclusions = {f"Create{name}.exclusions" for name in ("Table", "TableLike", "MaterializedView")}
     others = {"AlterView.column", "IndexDef.exclusion", "Join.using_alias", "TableFunction.columns"}
-    storage = {"Table.storage", "StorageSetting.storage"}
+    storage = {"Table.storage", "StorageSetting.storage", "Table.on_conflict", "StorageSetting.on_conflict"}
     assert unknown == {*storage, *locks, *routines, *waivers, *methods, *exclusions, *others}
 
 

@@ -41,11 +41,11 @@ def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, colu
 
 
 def _classes(source: CatalogSource) -> Rows:
+    """A table has no ``reloptions``, because pg_dump would write parameters that PostgreSQL refuses."""
     for name, table in source.tables.items():
         key, indexes = ObjectKey("table", name), source.table_indexes[name]
         yield _class_row(source, key, name, "r" if table.query is None else "m", len(table.columns)) | row(
             relhasindex=bool(indexes), relchecks=len(table.checks), relispopulated=table.is_populated,
-            reloptions=None if table.storage == "auto" else array([f"storage={table.storage}"]),
             reltuples=partial(sizes.row_count, name, None), relpages=partial(sizes.page_count, name, None),
         )  # fmt: skip
         for index in indexes:

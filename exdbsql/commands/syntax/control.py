@@ -63,6 +63,7 @@ from exdbsql.schema.ddl.access import LOOKAHEAD, is_access_statement
 from exdbsql.schema.ddl.storage import accept_tablespace
 from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_commit
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.table import OnCommit, StorageOption
 from exdbsql.schema.types.sql_types import INTERVAL
 from exdbsql.schema.types.token_reader import TokenReader
@@ -207,6 +208,7 @@ class CreateTableAs:
     parameters: Parameters = field(default=None, repr=False)
     planned: Any = field(default=None, repr=False)
     storage: StorageOption = "auto"
+    on_conflict: ConflictPolicy = NO_POLICY
 
 
 @dataclass(frozen=True, slots=True)
@@ -542,7 +544,8 @@ def _create_table_as(reader: TokenReader) -> Control | None:
         if not reader.accept_symbol(")"):
             return None
     is_temporary |= name.startswith(f"{TEMPORARY_SCHEMA}.")
-    storage = accept_storage(reader)
+    parameters = accept_storage(reader)
+    storage, policy = parameters.storage or "auto", parameters.on_conflict or NO_POLICY
     on_commit = (read_on_commit(reader) or OnCommit.PRESERVE_ROWS) if is_temporary else None
     accept_tablespace(reader)
     if not reader.accept("as"):
@@ -561,7 +564,16 @@ def _create_table_as(reader: TokenReader) -> Control | None:
     name = name.removeprefix(f"{TEMPORARY_SCHEMA}.")
     query = reader.slice(start, end)
     return CreateTableAs(
-        kind_word, name, tuple(columns), if_not_exists, query, with_data, on_commit, parts, storage=storage
+        kind_word,
+        name,
+        tuple(columns),
+        if_not_exists,
+        query,
+        with_data,
+        on_commit,
+        parts,
+        storage=storage,
+        on_conflict=policy,
     )
 
 

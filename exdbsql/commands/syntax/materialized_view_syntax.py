@@ -4,7 +4,7 @@ from dataclasses import dataclass
 
 from exdbsql.schema.ddl.materialized_views import read_query, read_with_data
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists
-from exdbsql.schema.ddl.storage import accept_table_parameters, accept_tablespace
+from exdbsql.schema.ddl.storage import accept_tablespace, accept_view_parameters
 from exdbsql.schema.model.table import StorageOption
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -31,7 +31,7 @@ def read_create_materialized(reader: TokenReader) -> Materialize | None:
             return None
         columns = tuple(column for column, _ in read_column_names(reader))
     reader.accept("using", "heap")
-    storage = accept_table_parameters(reader)
+    storage = accept_view_parameters(reader)
     accept_tablespace(reader)
     return Materialize(name, read_query(reader), read_with_data(reader), columns, if_not_exists, storage=storage)
 

@@ -81,7 +81,7 @@ def test_the_option_is_kept(database, sql, create):
     sql("CREATE TABLE other (n int)")
     sql(create)
     assert places(database) == {"t": "disk", "other": "memory"}
-    assert sql("SELECT reloptions FROM pg_class WHERE relname = 't'").fetchall() == [(["storage=disk"],)]
+    assert sql("SELECT reloptions FROM pg_class WHERE relname = 't'").fetchall() == [(None,)]  # for pg_dump
     made = database.engine.dictionary
     copies = [dictionary_from_wire(dictionary_to_wire(made, for_client=one)) for one in (False, True)]
     assert {one.table("t").storage for one in (*copies, exdbsql.load_dictionary(made.to_sql()))} == {"disk"}

@@ -1,0 +1,51 @@
+"""The parameter ``on_conflict`` of a DISTRIBUTED table."""
+
+from dataclasses import dataclass
+from typing import Final, Literal
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.tokens import TokenKind, scan
+from exdbsql.schema.errors import ProgrammingError
+
+
+@dataclass(frozen=True, slots=True)
+class ConflictPolicy:
+    """How an exchange resolves concurrent changes of a row. Only the rule "greatest" has a column."""
+
+    rule: Literal["error", "newest", "greatest"]
+    column: str | None = None
+
+    def __str__(self) -> str:
+        return self.rule if self.column is None else f"{self.rule}({quote_name(self.column)})"
+
+
+NO_POLICY: Final = ConflictPolicy("error")
+NEWEST_WINS: Final = ConflictPolicy("newest")
+
+
+def parse_policy(text: str) -> ConflictPolicy:
+    """Read the value of the parameter. Raises ProgrammingError 22023."""
+    match [(token.kind, token.value) for token in scan(text)]:
+        case [(TokenKind.WORD, "error")]:
+            return NO_POLICY
+        case [(TokenKind.WORD, "newest")]:
+            return NEWEST_WINS
+        case [
+            (TokenKind.WORD, "greatest"),
+            (TokenKind.SYMBOL, "("),
+            (TokenKind.WORD | TokenKind.QUOTED_NAME, column),
+            (TokenKind.SYMBOL, ")"),
+        ]:
+            return ConflictPolicy("greatest", column)
+    raise ProgrammingError(
+        f'invalid value for option "on_conflict": {text}',
+        sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
+        detail="Valid values are 'error', 'newest', and 'greatest(column)'.",
+    )
+
+
+def not_distributed() -> ProgrammingError:
+    """The error for a policy on another kind of relation."""
+    message = 'parameter "on_conflict" applies only to DISTRIBUTED tables'
+    return ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
