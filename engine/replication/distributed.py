@@ -40,7 +40,7 @@ from exdbsql.schema.errors import IntegrityError, NotSupportedError, Operational
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.state import EngineState
 
 T = TypeVar("T")
 Shipped = Sequence[tuple[int, Iterable[TableShipment]]]
@@ -63,7 +63,7 @@ class Exchange:
         compile_filter: compiles the text of a row filter for a table. The query layer sets it.
     """
 
-    def __init__(self, database: "Database") -> None:
+    def __init__(self, database: "EngineState") -> None:
         self.staged: dict[str, PreparedExchange] = {}
         self.pause: Callable[[], None] = lambda: None
         self.compile_filter: Callable[[TableStore, str], RowFilter] = _no_compiler
@@ -107,16 +107,19 @@ class Exchange:
         while self.is_installing:
             yield None
         with self._database.commit_lock:
-            selections = [
-                shipments.select(*self._dots(table), Knowledge.of(vector), (filters or {}).get(table), self._database)
-                for table, vector in wanted.items()
-            ]
+            selections = [self._select(table, vector, (filters or {}).get(table)) for table, vector in wanted.items()]
             reader = self._database.begin(read_only=True)
         try:
             for selection in selections:
                 yield from selection.read(reader)
         finally:
             reader.end()
+
+    def _select(self, table: str, vector: Mapping[int, int], text: str | None) -> shipments.Selection:
+        store, dots = self._dots(table)
+        row_filter = None if text is None else self.compile_filter(store, text)
+        form = shipments.form_of(store, self._database.dictionary)
+        return shipments.select(store, dots, Knowledge.of(vector), text, row_filter, form)
 
     def map_on_disk(self, table: str, cost: int) -> SpilledMap | None:
         """Return an empty map on disk, or None if a shipment of `cost` narrow rows for this table stays in memory."""
@@ -183,7 +186,9 @@ class Exchange:
             for table, shipment in groupby(tables, attrgetter("table")):
                 store, dots = self._dots(table)
                 pending.watch([store])
-                merge = RowMerge(self._database, pending, pending.incoming_for(store), dots, source, keep, conflicts)
+                merge = RowMerge(
+                    self._database, self, pending, pending.incoming_for(store), dots, source, keep, conflicts
+                )
                 counts[table] = yield from merge.run(shipment, shipments.form_of(store, self._database.dictionary))
             taken.append(counts)
         if conflicts.count:

@@ -17,12 +17,13 @@ A decision to skip one stays valid because T's knowledge only grows.
 """
 
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import chain, repeat
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication import shipments
@@ -34,16 +35,32 @@ from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
 from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.knowledge import Knowledge, merged
-from exdbsql.schema.base.shipment import EXCLUDED, Change, ChangeColumns, ScratchMap, TableShipment, columns_of
+from exdbsql.schema.base.shipment import (
+    EXCLUDED,
+    Change,
+    ChangeColumns,
+    RowFilter,
+    ScratchMap,
+    TableShipment,
+    columns_of,
+)
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.state import EngineState
 
 KEEP_SOURCE: Final = "source"
 KEEP_TARGET: Final = "target"
+
+
+class Exchanges(Protocol):
+    """What a merge uses of ``distributed.Exchange``."""
+
+    compile_filter: Callable[[TableStore, str], RowFilter]
+
+    def incoming_to(self, store: TableStore) -> list[Incoming]: ...
 
 
 class RowMerge:
@@ -51,7 +68,8 @@ class RowMerge:
 
     def __init__(
         self,
-        database: "Database",
+        database: "EngineState",
+        exchanges: Exchanges,
         pending: PreparedExchange,
         incoming: Incoming,
         dots: Dots,
@@ -60,6 +78,7 @@ class RowMerge:
         conflicts: Conflicts,
     ) -> None:
         self._database = database
+        self._exchanges = exchanges
         self._pending = pending
         self._incoming = incoming
         self._store = incoming.store
@@ -67,7 +86,7 @@ class RowMerge:
         self._source = source
         self._keep = keep
         self._conflicts = conflicts
-        self._compile = partial(database.exchange.compile_filter, incoming.store)
+        self._compile = partial(exchanges.compile_filter, incoming.store)
         self._theirs = Causality(source, Knowledge(), self._compile)
         self._filter: str | None = None
         self._earlier = incoming.gained  # from the earlier sources of this exchange
@@ -110,7 +129,7 @@ class RowMerge:
 
     def _check_overlap(self) -> None:
         """A filter reserves no key for an excluded row, so no other exchange may bring an earlier version meanwhile."""
-        for other in self._database.exchange.incoming_to(self._store):
+        for other in self._exchanges.incoming_to(self._store):
             if other is not self._incoming and (self._filter is not None or other.gained.filtered):
                 known = self._dots.knowledge
                 for text in (None, *other.gained.filtered):

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Block, Dots
@@ -19,9 +19,6 @@ from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment
 from exdbsql.schema.model.dictionary import Dictionary
-
-if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
 
 COMPLETE_ORIGIN: Final = -1
 
@@ -77,7 +74,9 @@ class Selection:
         return [change for change in changes if change[1] is not EXCLUDED] if self.marker else changes
 
 
-def select(store: TableStore, dots: Dots, target: Knowledge, text: str | None, database: "Database") -> Selection:
+def select(
+    store: TableStore, dots: Dots, target: Knowledge, text: str | None, row_filter: RowFilter | None, form: str
+) -> Selection:
     """Capture the changes that `target` lacks under the row filter `text`. The caller holds the commit lock."""
     own, known = dots.knowledge, target.under(text)
     misses_deletes = bool(dots.floor) and not (DotSet.up_to(dots.floor) & own.held) <= known
@@ -90,8 +89,7 @@ def select(store: TableStore, dots: Dots, target: Knowledge, text: str | None, d
         marker, known = [(None, [list(pair) for pair in sorted(dots.floor.items())], COMPLETE_ORIGIN, 0)], DotSet()
     elif misses_deletes:  # the target must get them from another node
         own = replace(own, evicted=merged(own.evicted, dots.floor))
-    empty = TableShipment(store.name, own, (), form_of(store, database.dictionary), row_filter=text)
-    row_filter = None if text is None else database.exchange.compile_filter(store, text)
+    empty = TableShipment(store.name, own, (), form, row_filter=text)
     blocks = chain(_blocks_in_gaps(dots, known), dots.blocks_unknown_to(known.bound))
     return Selection(store, empty, marker, blocks, row_filter)
 
