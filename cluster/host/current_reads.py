@@ -35,11 +35,12 @@ class CurrentReads:
 
     Attributes:
         is_cut_off: whether reads fail at once. Any thread may read it.
+        was_cut_off: whether that has ever been so.
     """
 
     def __init__(self, replica: Replica, proposals: Proposals, schedule_run: Callable[[], None]) -> None:
         """`schedule_run` has the replica's pending work carried out soon."""
-        self.is_cut_off = False
+        self.is_cut_off = self.was_cut_off = False
         self._replica, self._core, self._proposals = replica, replica.core, proposals
         self._schedule_run = schedule_run
         self._had_quorum = False
@@ -80,7 +81,7 @@ class CurrentReads:
             self.is_cut_off = self.is_cut_off and not has_quorum
             self._had_quorum, self._since_ms = has_quorum, core.now
         if core.now - self._since_ms >= (NO_LEADER_MS if has_quorum else NO_QUORUM_MS):
-            self.is_cut_off = True
+            self.is_cut_off = self.was_cut_off = True
         if self.is_cut_off or self._replica.is_leaving:
             self.fail_all(self._refusal())
 

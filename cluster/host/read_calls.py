@@ -22,6 +22,11 @@ class ReadCalls:
         """Whether the node has been without a quorum or a leader for so long that reads no longer wait."""
         return self._listener.runtime.ready_loop.reads.is_cut_off
 
+    @property
+    def was_cut_off(self) -> bool:
+        """Whether the node has been cut off since it started or began to attach."""
+        return self._listener.runtime.ready_loop.reads.was_cut_off
+
     def is_current(self) -> bool:
         """Whether the node's lease shows that a read need not wait. The call keeps the node asking for leases."""
         return self._listener.runtime.replica.core.lease.is_current(int(clock_s() * 1000))

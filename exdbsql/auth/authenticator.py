@@ -49,6 +49,7 @@ class AuthPolicy:
         timeout_s: the time from connecting to the end of the login.
         max_pending: the untrusted connections that may be logging in at once.
         mock_key: the secret from which the salts of unknown users are derived.
+        use_stored_roles: whether a node that starts without a quorum admits the roles on its disk.
     """
 
     method: Literal["auto", "password", "trust"] = "auto"
@@ -58,6 +59,7 @@ class AuthPolicy:
     timeout_s: float = 10.0
     max_pending: int = 256
     mock_key: bytes = field(default_factory=secrets.token_bytes, repr=False)
+    use_stored_roles: bool = True
 
 
 class Authenticator:

@@ -36,6 +36,7 @@ def auth_policy(config: NodeConfig) -> AuthPolicy:
         timeout_s=sql.authentication_timeout,
         max_pending=sql.max_pending_connections,
         mock_key=_mock_key(config),
+        use_stored_roles=sql.use_stored_roles,
     )
     if not parse_address(sql.listen, lowest_port=0).is_loopback:
         if policy.method == "trust":

@@ -120,6 +120,7 @@ class SqlSection(_Section):
     ssl_cert_file: str | None = None
     ssl_key_file: str | None = None
     require_ssl: bool = False
+    use_stored_roles: bool = True
     authentication_timeout: float = Field(default=10.0, gt=0, le=3600)
     max_pending_connections: int = Field(default=256, ge=1, le=100_000)
     idle_in_transaction_session_timeout: int = Field(default=0, ge=0, lt=2**31)

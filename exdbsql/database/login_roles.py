@@ -2,8 +2,9 @@
 
 1. The superuser exists everywhere, so its login does not wait for the node to synchronise.
 2. Any other name needs a node that has synchronised with its cluster since it started. Before that, the node has no
-   roles, or those of an older state on its disk.
-3. A synchronised node first catches up, because another node may just have changed a role or created a database. Without
+   roles, or those of an older state on its disk. It uses those once it has been cut off, unless its policy forbids it.
+   If the disk has only the superuser, every trusted name would mean the superuser, so the node admits no other name.
+3. A node first catches up, because another node may just have changed a role or created a database. Without
    a prompt answer it uses the roles that it has, because local reads and LOCAL tables need no quorum.
 4. A detached node does not wait for its cluster, and uses the roles that it has.
 """
@@ -20,18 +21,23 @@ REFRESH_TIMEOUT_S: Final = 1.0
 """The longest wait for the cluster's answer. A node notices silent peers only later."""
 
 
-def has_roles(database: Database, user: str | None) -> bool:
+def has_roles(database: Database, user: str | None, *, allows_stored: bool) -> bool:
     """Whether the node has received the roles that a login as `user` needs. This function does not block."""
     replication = database.replication
     if replication is None or not user or user == SUPERUSER:
         return True
-    return replication.has_synchronised or replication.is_detached
+    if replication.has_synchronised or replication.is_detached:
+        return True
+    has_stored = replication.is_ready and len(database.dictionary.access.roles) > 1
+    return allows_stored and has_stored and bool(replication.node.reads.was_cut_off)
 
 
 def needs_refresh(database: Database) -> bool:
     """Whether to call `refresh_roles` before a login. This function does not block."""
     replication = database.replication
-    if replication is None or replication.is_detached or not replication.has_synchronised:
+    if replication is None or replication.is_detached or not replication.is_ready:
+        return False
+    if not (replication.has_synchronised or replication.node.reads.was_cut_off):
         return False
     return bool(replication.node.status().has_quorum and not replication.node.reads.is_cut_off)
 

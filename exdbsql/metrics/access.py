@@ -72,7 +72,7 @@ class AccessRules:
     def _check_roles(self, peer: Peer, user: str | None) -> None:
         """Refuse a login that the node cannot check. A request does not wait for a node to join: workers are few."""
         database = self._database
-        if not login_roles.has_roles(database, user):
+        if not login_roles.has_roles(database, user, allows_stored=self._authenticator.policy.use_stored_roles):
             error = login_roles.roles_unavailable()
             raise web.HTTPServiceUnavailable(text=f"{error.message}\n{error.hint}\n")
         if user and user != SUPERUSER and login_roles.needs_refresh(database):

@@ -154,6 +154,7 @@ class NodeStorage:
         self.is_alone = self.has_detached_changes = self._is_replaced = False
         self._saved: Saved | None = None
         self._hard = (0, -1, 0)
+        self._cluster, self._committed = "", 0
         self._next_index = 1
         self._image: Iterator[bytes] | None = None
         self._parts = LoggedParts(self.engine.disk)
@@ -215,6 +216,7 @@ class NodeStorage:
         committed = max(saved.committed, self._own.position)  # who has applied an entry knew that
         self._saved, self._keeps_log = saved._replace(committed=committed), True
         self._hard = (saved.term, saved.voted_for, saved.voted_incarnation)
+        self._cluster, self._committed = saved.cluster, saved.committed
         self._next_index = (0 if saved.snapshot is None else saved.snapshot.log_index) + len(saved.entries) + 1
 
     def _is_blank(self) -> bool:
@@ -540,8 +542,18 @@ class NodeStorage:
         if save.entries or hard != self._hard or save.first_index != self._next_index:
             self._log.sync()
         self._hard, self._next_index, self._keeps_log = hard, save.first_index + len(save.entries), True
+        self._cluster, self._committed = save.cluster, save.committed
         if self._checkpoints.is_under_way:
             self._checkpoints.advance(is_brief=True)
+
+    def save_commit_index(self, index: int) -> None:
+        """Ensure that recovery applies the entry at `index` without a quorum. The replica saves that fact only later."""
+        if self.is_starting or self._is_replaced or not self._keeps_log:
+            return
+        if index > self._committed:
+            with self.engine.commit_lock:
+                self._log.append(_save_record(Save(*self._hard, self._next_index, (), None, index, self._cluster)))
+        self._log.sync()
 
     @property
     def wants_checkpoint(self) -> bool:
@@ -661,6 +673,7 @@ class NodeStorage:
         file, own = capture(engine, self._log, OWN, saved)
         prepared = self._prepared()
         self._hard = (save.term, save.voted_for, save.voted_incarnation)
+        self._cluster, self._committed = save.cluster, 0  # the checkpoint is not on disk yet
         self._next_index = save.first_index + len(save.entries)
         return file, self._head(), _records(checkpoint, prepared, own)
 

@@ -214,6 +214,8 @@ class ReplicatedStateMachine:
         raise ProtocolError("log entry is neither a transaction nor DDL")
 
     def _apply_resolved(self, index: int, origin: Origin, token: bytes, ddl: bytes, rows: WriteSet) -> Error | None:
+        if self._storage is not None:  # a crash must not undo a REVOKE that has taken effect
+            self._storage.save_commit_index(index)
         resolved = ResolvedDdl.from_bytes(ddl)
         if resolved.parts:
             parts = self._parts.take(resolved.rehearsal, sum(resolved.parts))

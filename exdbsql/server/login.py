@@ -150,7 +150,7 @@ class Login(asyncio.Protocol):
         database, now = self.service.database, asyncio.get_running_loop().time
         wait_s = ROLES_WAIT_SHARE * self._authenticator.policy.timeout_s
         deadline = now() + wait_s
-        while not login_roles.has_roles(database, user):
+        while not login_roles.has_roles(database, user, allows_stored=self._authenticator.policy.use_stored_roles):
             if now() >= deadline:
                 raise login_roles.roles_unavailable()
             yield from self._pause()
