@@ -39,6 +39,9 @@ OUTCOME_HASHES: Final = 3
 STAGED_COMMITS: Final = 3
 """Commits that travel in parts, and the summary of the certification history."""
 
+SITE_LINKS: Final = 3
+"""Connections with a node that cannot be dialled. Only the peer needs this level."""
+
 SUPPORTED_LEVEL: Final = 3
 """The highest level of this version. A level includes all lower ones."""
 

@@ -65,7 +65,7 @@ class MemberInfo:
 
     Attributes:
         state: "active" (connected, or this node itself), "offline", or "unknown" (address not known here, or this node
-            is detached).
+            is detached). A ``hub_only`` node shows the other nodes of rank 0 as "unlinked".
         counts: its rank counts in the quorum now. An active node's does not where it came back without memory and too
             few others remember (R6).
         silent_s: for how long a node has not answered that counts as active still, in s; else 0.
@@ -104,7 +104,7 @@ class QuorumReport:
     @property
     def missing(self) -> tuple[MemberInfo, ...]:
         """The members that are not there."""
-        return tuple(member for member in self.members if member.state != "active")
+        return tuple(member for member in self.members if member.state not in ("active", "unlinked"))
 
 
 @dataclass(frozen=True, slots=True)

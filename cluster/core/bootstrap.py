@@ -149,6 +149,7 @@ class Bootstrap:
         if m.cluster == c.cluster and m.lineage and not c.lineage:
             c.lineage = m.lineage
             c.refresh()
+        c.sites.learn_voters(m)
         if c.role == LEADER:
             c.leading.learn_incarnation(sender, m.incarnation)
             if m.phase == NORMAL and m.cluster == c.cluster:

@@ -71,6 +71,9 @@ class Leader:
         self.progress: dict[int, Progress] = {}
         self.backlog = Backlog(core.config)
         self.heartbeat_at = 0
+        self._site_heartbeat_at = self._site_batch_at = 0
+        self._is_site_batch = False
+        """Whether this turn sends the sites what they lack."""
         self.handing_to: int | None = None
         self.handing_until = 0
         self.term_start = 0
@@ -206,6 +209,8 @@ class Leader:
         c.grants.tick()
         if c.now >= self.heartbeat_at:
             self._beat()
+        if c.now >= self._site_batch_at:
+            self._is_site_batch, self._site_batch_at = True, c.now + c.config.retry_ms
         if not c.rule.is_quorum(c.configuration, self.answering()):
             c.become_follower(None)
         elif self.handing_to is not None and c.now >= self.handing_until:
@@ -222,8 +227,11 @@ class Leader:
         c = self.core
         self.heartbeat_at = c.now + c.config.heartbeat_ms
         beat = Heartbeat(c.cluster, c.term)
-        for node_id in self.progress:
-            if node_id in c.present:
+        includes_sites = c.now >= self._site_heartbeat_at
+        if includes_sites:
+            self._site_heartbeat_at = c.now + c.config.site_heartbeat_ms
+        for node_id, p in self.progress.items():
+            if node_id in c.present and (includes_sites or node_id not in c.sites.ids or p.state == PROBE):
                 c.send(node_id, beat)
 
     # ---- answers ----
@@ -268,9 +276,15 @@ class Leader:
         self._heard(p, m)
         if not p.owes_answer():
             p.moved_ms, p.resend_heartbeats = self.core.now, 1
-        elif p.has_lost(self.core.now, self.core.config.heartbeat_ms) and not (p.transfer and p.transfer.rewind()):
+        elif self._has_lost(sender, p) and not (p.transfer and p.transfer.rewind()):
             p.next = p.match + 1 if p.match else min(p.next, m.last_index + 1)
             p.probe()
+
+    def _has_lost(self, node_id: int, p: Progress) -> bool:
+        c = self.core
+        if node_id in c.sites.ids and p.state != PROBE and c.now < p.moved_ms + c.config.resume_ms:
+            return False
+        return p.has_lost(c.now, c.config.heartbeat_ms)
 
     def on_snapshot_reply(self, sender: int, m: SnapshotReply) -> None:
         p = self.progress.get(sender)
@@ -314,9 +328,17 @@ class Leader:
             lacks_nothing = p.next > c.log.last_index and p.sent_commit >= c.commit and p.state == REPLICATE
             if lacks_nothing or node_id not in c.present:
                 continue
-            if node_id in c.grants.holders or not (self._is_spared(node_id, p) and self._may_wait_for_quick()):
+            if node_id in c.sites.ids:
+                if self._is_site_batch or self._site_waits(node_id, p):
+                    self._feed(node_id, p)
+            elif node_id in c.grants.holders or not (self._is_spared(node_id, p) and self._may_wait_for_quick()):
                 self._feed(node_id, p)
-        self.telling = False
+        self.telling = self._is_site_batch = False
+
+    def _site_waits(self, node_id: int, p: Progress) -> bool:
+        """Whether a site is catching up, or needs an entry before the next batch."""
+        awaited = max(self._urgent, self._news.get(node_id, 0))
+        return p.state != REPLICATE or p.is_far_behind or p.sent_commit < awaited
 
     def _prefer_asking(self) -> None:
         """Who waits for entries of its own is sent them first, where that is a quorum: it commits them as soon as it
@@ -408,6 +430,8 @@ class Leader:
             entry = log.entry(index)
             if entry.kind != COMMAND and entry.kind != READ_MARK:
                 self._news_for_all = index
+                if entry.node_id in self.core.sites.ids:
+                    self.hasten(entry.node_id, index)
             elif entry.node_id != self.core.id:
                 self.hasten(entry.node_id, index)
 
@@ -418,10 +442,11 @@ class Leader:
         return p.sent_commit < self._news_for_all or p.sent_commit < self._news.get(to, 0)
 
     def owes_news(self) -> bool:
-        """Whether a connected follower has not been sent the whole log or the commit index."""
+        """Whether a connected follower, other than a site, has not been sent the whole log or the commit index."""
         c = self.core
         for node_id, p in self.progress.items():
-            if (p.sent_commit < c.commit or p.next <= c.log.last_index) and node_id in c.present:
+            is_behind = p.sent_commit < c.commit or p.next <= c.log.last_index
+            if is_behind and node_id in c.present and node_id not in c.sites.ids:
                 return True
         return False
 
@@ -444,10 +469,11 @@ class Leader:
         elif p.state == PROBE:
             if not p.waiting:
                 p.waiting = True
-                self._append_to(to, p, 0 if p.match == 0 and p.next > 1 else c.config.max_append_entries)
+                is_empty = (p.match == 0 and p.next > 1) or to in c.sites.ids
+                self._append_to(to, p, 0 if is_empty else c.config.max_append_entries)
         else:
             while p.next <= log.last_index and p.inflight < (
-                LARGE_IN_FLIGHT if p.is_far_behind else c.config.max_inflight
+                LARGE_IN_FLIGHT if p.is_far_behind or to in c.sites.ids else c.config.max_inflight
             ):
                 self._append_to(to, p, c.config.max_append_entries)
                 if p.state != REPLICATE:

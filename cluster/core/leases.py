@@ -70,7 +70,7 @@ class Lease:
         """The start of the lease that a request of this turn asks for, or -1 if it asks for none."""
         c = self.core
         is_wanted = self._was_used or c.clock_ms < self._wanted_until_ms
-        if not (is_wanted and c.config.lease_ms and c.phase == NORMAL) or c.membership.leaving:
+        if not (is_wanted and c.config.lease_ms and c.phase == NORMAL) or c.membership.leaving or c.config.hub_only:
             return -1
         self._renew_at_ms = c.clock_ms + c.config.lease_ms // 3
         return c.clock_ms
@@ -78,7 +78,7 @@ class Lease:
     def tick(self) -> None:
         """Renew a lease that is in use."""
         c = self.core
-        if self._was_used:
+        if self._was_used and not c.config.hub_only:
             self._was_used, self._wanted_until_ms = False, c.clock_ms + IDLE_LEASES * c.config.lease_ms
         if self._renew_at_ms <= c.clock_ms < self._wanted_until_ms:
             c.reads.ask()

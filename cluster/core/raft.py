@@ -8,7 +8,7 @@ These modules implement the rules of docs/consensus.md:
 - R8, single bootstrap: bootstrap.py
 - R12, current reads: read_index.py and leases.py
 
-persistence.py handles a durable node's saved state.
+persistence.py handles a durable node's saved state. sites.py has the rules for learners on slow links.
 
 This module dispatches messages and holds the shared state: phase, term, vote, log, configuration, commit index and
 connected nodes. Time comes from `tick` and randomness from a seed in the settings. Outgoing messages accumulate in
@@ -76,6 +76,7 @@ from exdbsql.cluster.core.ready import (
 )
 from exdbsql.cluster.core.recovery import Recovery
 from exdbsql.cluster.core.settings import ReplicaConfig
+from exdbsql.cluster.core.sites import LEADER_TIMEOUT_BEATS, Sites
 from exdbsql.cluster.core.spool import Spool
 from exdbsql.cluster.core.watermarks import RollbackDetector
 from exdbsql.schema.errors import ClusterStoppedError
@@ -170,6 +171,7 @@ class Core:
         self.unsaved_from: int | None = None
         self.unsaved_snapshot: SnapshotData | None = None
 
+        self.sites = Sites(self)
         self.elections = Elections(self)
         self.leading = Leader(self)
         self.following = Follower(self)
@@ -280,11 +282,12 @@ class Core:
                 return  # R6 (a): no vote, no acknowledgement, no answer
         handler(sender, message)
 
-    def connected(self, node_id: int, incarnation: int) -> None:
+    def connected(self, node_id: int, incarnation: int, is_site: bool = False) -> None:
         """The transport reaches this node now."""
         if node_id == self.id:
             return
         self.present[node_id] = incarnation
+        self.sites.note(node_id, is_site)
         self.rollback.on_connection_change(node_id)
         self.bootstrap.greet(node_id)
         self.recovery.ask(node_id)
@@ -297,6 +300,7 @@ class Core:
         A leader without a quorum steps down; a follower that lost its leader campaigns soon.
         """
         self.present.pop(node_id, None)
+        self.sites.note(node_id, False)
         self.rollback.on_connection_change(node_id)
         self.bootstrap.forget(node_id)
         if self.role == LEADER:
@@ -412,6 +416,8 @@ class Core:
 
     def reset_deadline(self) -> None:
         self.deadline = self.now + self.config.election_ms + self._below(self.config.election_ms)
+        if self.id in self.sites.ids:
+            self.deadline = self.now + LEADER_TIMEOUT_BEATS * self.config.site_heartbeat_ms
 
     def _below(self, bound: int) -> int:
         """What ``random.randrange(bound)`` gives, without its detours: each message of a leader asks for one."""
@@ -580,6 +586,7 @@ class Core:
         if newest is not self.configuration:
             self.lease.drop()
             self.configuration = newest
+            self.sites.refresh()
             self.known.update({m.node_id: m for m in newest.members if m.addr or m.node_id not in self.known})
             self.known[self.id] = self.me
             if newest.members != self._told_members:

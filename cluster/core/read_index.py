@@ -2,7 +2,7 @@
 
 1. The reader's node sends a ReadRequest to its leader. All reads of one turn share it.
 2. The leader proves that it still led after the reads began: a quorum must have been in its term since then. The
-   request vouches for its sender. If that is no quorum, the leader sends a LeaderCheck to all members.
+   request vouches for its sender. If that is no quorum, the leader sends a LeaderCheck to all members but sites.
 3. The leader replies with an index that covers every entry which any node can have applied.
 4. The read may proceed when its node has applied that index.
 
@@ -151,7 +151,7 @@ class ReadService:
         c = self.core
         self._round, self._checked_ms = self._round + 1, c.now
         check = LeaderCheck(c.cluster, c.term, self._round, any(m.lease_from_ms >= 0 for _, _, m in self.waiting))
-        for node_id in sorted(c.configuration.ids()):
+        for node_id in sorted(c.configuration.ids() - c.sites.ids):
             if node_id in c.present:
                 c.send(node_id, check)
 

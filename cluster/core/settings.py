@@ -24,6 +24,8 @@ class ReplicaConfig:
         saved: what a durable node's disk holds, or None.
         durable: Ready carries a `save`, and nothing counts before `saved()`.
         heartbeat_ms: between heartbeats of a leader.
+        site_heartbeat_ms: between its heartbeats to a site (``sites.py``).
+        hub_only: this node is a site.
         election_ms: a follower that hears nothing for election_ms to 2 × election_ms stands for election.
         retry_ms: between repeated questions (hello, ask, join, unanswered proposals).
         lease_ms: the duration of a read lease (R12), the same on all nodes; 0 for no leases.
@@ -55,6 +57,8 @@ class ReplicaConfig:
     saved: Saved | None = None
     durable: bool = False
     heartbeat_ms: int = 50
+    site_heartbeat_ms: int = 1000
+    hub_only: bool = False
     election_ms: int = 300
     retry_ms: int = 200
     lease_ms: int = 0

@@ -68,6 +68,7 @@ class Admission:
             lineage=core.lineage if core.has_marker else (),
             level=SUPPORTED_LEVEL,
             known_levels=tuple(self._levels.known.items()),
+            hub_only=config.hub_only,
         )
 
     @property

@@ -19,7 +19,8 @@ def refuse_duplicate_id(params: ClusterParams) -> None:
     """
     if params.nwtype != "TCP":
         return
-    pending, asked = deque(node.addr for node in params.nodes), {""}
+    nodes = [node for i, node in enumerate(params.nodes) if node.qrank or i == params.nodeId or not params.hub_only]
+    pending, asked = deque(node.addr for node in nodes), {""}
     while pending:
         addr = pending.popleft()
         if addr in asked:

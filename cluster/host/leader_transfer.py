@@ -162,7 +162,7 @@ class ContentionTransfer:
 
 
 class ReachabilityTransfer:
-    """Transfers leadership to a better connected node.
+    """Transfers leadership to a better connected node. Sites do not count, because their links often fail.
 
     Used only in the listener thread, with `time.monotonic` times.
     """
@@ -174,7 +174,7 @@ class ReachabilityTransfer:
     def look(self, now: float) -> None:
         """Report the reachable nodes if this node has a quorum but no leader. Called periodically."""
         status = self._runtime.status
-        if status.leader is not None or not status.has_quorum:
+        if status.leader is not None or not status.has_quorum or status.node_id in status.sites:
             self._report_at = now + LEADERLESS_S
         elif now >= self._report_at:
             self._tell(self._runtime.connected(), now)
@@ -183,7 +183,7 @@ class ReachabilityTransfer:
         if self._is_too_soon(now):
             return
         runtime = self._runtime
-        reached = sorted({runtime.node_id, *runtime.connected()} - runtime.silences.keys())
+        reached = sorted({runtime.node_id, *runtime.connected()} - runtime.silences.keys() - runtime.status.sites)
         for node_id in to:
             runtime.send_control(node_id, [REACH, reached])
 
@@ -207,7 +207,7 @@ class ReachabilityTransfer:
         """This node leads: hand over where the other one is a better place for that."""
         replica = self._runtime.replica
         voters = {member.node_id for member in self._runtime.status.members if member.rank}
-        reached, answering = reached & self._runtime.members(), replica.answering()
+        reached, answering = reached & self._runtime.members(), replica.answering() - replica.core.sites.ids
         if node_id not in voters & answering or len(reached) <= len(answering) or self._is_too_soon(now):
             return
         missed = ", ".join(f"node {i}" for i in sorted(reached - answering))

@@ -42,6 +42,7 @@ class NodeLockHost:
         """Adapt to the current leader and connections.
 
         A restarted node reclaims no locks. It is therefore served only when its former commits can no longer arrive.
+        A silent site counts as disconnected.
         """
         core, transport = self._core, self._ready_loop.transport
         if transport is None or self._ready_loop.ended:
@@ -49,12 +50,13 @@ class NodeLockHost:
         leads = core.leader == core.id
         if leads and core.term != self._term:
             self._term, self._term_start = core.term, core.log.last_index
-        nodes = [core.id, *transport.up_peers()] if leads else []
+        silent = core.sites.silent()
+        nodes = [one for one in (core.id, *transport.up_peers()) if one not in silent] if leads else []
         begun = [*filter(self._replica.has_begun, nodes)]
         self.awaits_incarnation = begun != nodes
         self.service.follow(core.term, serves=core.id in begun, peers=[one for one in begun if one != core.id])
         is_connected = core.leader == core.id or core.leader in transport.up_peers()
-        self.advisory.look(reaches_leader=is_connected and core.has_quorum())
+        self.advisory.look(reaches_leader=is_connected and core.has_quorum() and not core.sites.misses_leader())
 
     def flush_soon(self) -> None:
         """Follow a direct call of the client. A leader answers at once; a follower's requests of one turn share a packet."""

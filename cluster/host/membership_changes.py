@@ -23,6 +23,7 @@ def remove(replica: Replica, node_id: int) -> None:
     member = _member(replica, node_id)
     if node_id == replica.core.id:
         raise ClusterError(f"node {node_id} is this node", hint="ALTER CLUSTER DETACH takes it out of the cluster.")
+    _refuse_unlinked(replica, node_id)
     if node_id in replica.core.present:
         raise ClusterError(
             f"node {node_id} at {member.addr} is connected",
@@ -46,6 +47,9 @@ def change_rank(replica: Replica, node_id: int, rank: int) -> None:
     if rank == member.rank:
         replica.withdraw_change(node_id)  # somebody may have wished for another one, which waits
         return
+    _refuse_unlinked(replica, node_id)
+    if node_id in replica.core.sites.ids:
+        raise ClusterError(f"node {node_id} is hub_only, so it cannot vote", hint="Restart it without hub_only first.")
     changed = member._replace(rank=rank)
     _refuse_unbearable(replica, tuple(changed if m is member else m for m in replica.core.configuration.members))
     replica.change_member(changed)
@@ -90,6 +94,11 @@ def _member(replica: Replica, node_id: int) -> Member:
             f"node {node_id} is not a member", hint=f"The members are {members}.", sqlstate=sqlstate.UNDEFINED_OBJECT
         )
     return member
+
+
+def _refuse_unlinked(replica: Replica, node_id: int) -> None:
+    if node_id in replica.core.sites.unlinked():
+        raise ClusterError(f"this node is hub_only and cannot see node {node_id}", hint="Run the statement on a voter.")
 
 
 def _refuse_unbearable(replica: Replica, members: tuple[Member, ...]) -> None:

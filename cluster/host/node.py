@@ -12,7 +12,7 @@ raises an error.
 """
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -360,11 +360,11 @@ class ClusterNode:
 
         self._ask("a linearizable read", confirm, timeout)
 
-    def wait_applied_everywhere(self, timeout: float | None = None) -> None:
-        """Wait until all active nodes have applied what this node has by now; one that is lost is not waited for."""
+    def wait_applied_everywhere(self, timeout: float | None = None, among: Iterable[int] | None = None) -> None:
+        """Wait until the active nodes, or those `among` them, have applied what this node has by now or are lost."""
 
         def wait(request: Request) -> None:
-            self._runtime.wait_applied_everywhere(request.settle)
+            self._runtime.wait_applied_everywhere(request.settle, among)
 
         self._listener.call("a commit on all nodes", wait, timeout)
 

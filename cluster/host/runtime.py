@@ -231,6 +231,7 @@ class Runtime:
             marker=marker,
             lease_ms=LEASE_MS,
             lazy=True,
+            hub_only=self.params.hub_only,
             debug=debug,
             quorum_callback=None if callback is None else partial(callbacks.decide, callback),
         )
@@ -275,6 +276,7 @@ class Runtime:
             configured=[node.addr for node in params.nodes],
             secret=params.secret,
             secret_required=params.secret_required,
+            hub_only=self.replica.config.hub_only,
         )
         try:
             await self._transport.start()
@@ -485,6 +487,8 @@ class Runtime:
         match event:
             case core_ready.MembersChanged():
                 self._connect_to_peers()
+            case core_ready.LeaderChanged() if self.replica.config.hub_only:
+                self._connect_to_peers()
             case core_ready.PresenceChanged(member, present):
                 if present:
                     self._there[member.node_id] = member
@@ -523,8 +527,9 @@ class Runtime:
     def _connect_to_peers(self) -> None:
         assert self._transport is not None
         peers = self.replica.peers()
+        is_voter = self.replica.core.configuration.rank(self.node_id) > 0
         for node_id, member in peers.items():
-            self._transport.connect_to(node_id, member.addr)
+            self._transport.connect_to(node_id, member.addr, may_be_site=is_voter and not member.rank)
         for node_id in self._connected_to - peers.keys():
             self._transport.forget(node_id)
         self._connected_to = set(peers)
@@ -534,7 +539,8 @@ class Runtime:
     def peer_up(self, node_id: int, incarnation: int) -> None:
         """Handle a newly connected peer."""
         log.debug("node %d: node %d is connected", self.node_id, node_id)
-        self.replica.peer_connected(node_id, incarnation)
+        assert self._transport is not None
+        self.replica.peer_connected(node_id, incarnation, self._transport.is_site(node_id))
         self.departure.tell(node_id)
         self.progress.peer_up(node_id)
         self.locks.service.peer_lost(node_id)  # it gets a new channel
@@ -609,11 +615,15 @@ class Runtime:
         """The log position up to which this node has applied."""
         return self.replica.core.applied
 
-    def wait_applied_everywhere(self, settle: Callable[[object], None]) -> None:
-        """`settle` is called when all active members have applied what this node has by now."""
+    def wait_applied_everywhere(self, settle: Callable[[object], None], among: Iterable[int] | None = None) -> None:
+        """Call `settle` when the active members, or those `among` them, have applied what this node has by now."""
         core = self.replica.core
+        awaited = core.configuration.ids().intersection(core.present, core.present if among is None else among)
         self.ready_loop.tell_now()
-        self.apply_wait.wait(sorted(core.configuration.ids().intersection(core.present)), settle)
+        for site in awaited & core.sites.ids:
+            if self.replica.hasten(site, core.applied):
+                self.ready_loop.schedule_run()
+        self.apply_wait.wait(sorted(awaited), settle)
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool:
         """Send over a bulk connection.
@@ -642,9 +652,7 @@ class Runtime:
 
     def neighbours(self) -> frozenset[int]:
         """The other members that this node is meant to be connected to, whether or not they are online."""
-        configuration = self.replica.core.configuration
-        others = configuration.ids() - {self.node_id}
-        return frozenset(filter(configuration.rank, others)) if self.params.hub_only else others
+        return self.members() - self.replica.core.sites.unlinked() - {self.node_id}
 
     def waits_for(self) -> str:
         """What this node waits for before it is ready; "" where it is."""

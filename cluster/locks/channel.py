@@ -11,6 +11,9 @@ Message = tuple[Any, ...]
 
 RESEND_TICKS: Final = 3
 
+SLOWEST_BYTES_PER_TICK: Final = 2048
+"""Large packets are resent later, because duplicates would fill a slow link."""
+
 _ARRAY: Final = b"\xdd"
 """Begins msgpack's longest form of an array, which no single message has."""
 
@@ -68,7 +71,9 @@ class Channel:
         """Send overdue messages and acknowledgements."""
         if self._unacknowledged:
             self._stalled_ticks += 1
-            if self._stalled_ticks % RESEND_TICKS == 0:
+            size = sum(len(data) for _, data in self._unacknowledged)
+            if self._stalled_ticks >= RESEND_TICKS + size // SLOWEST_BYTES_PER_TICK:
+                self._stalled_ticks = 0
                 for number, data in self._unacknowledged:
                     self._emit(number, data)
         self.flush()

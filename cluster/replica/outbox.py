@@ -43,6 +43,14 @@ class Outbox:
         """Stop proposing it. Whether it surely never left this node."""
         return self.settle(number) and number > self._sent_up_to
 
+    def resend(self) -> None:
+        """Have the next `take` return all unsettled proposals."""
+        self._route = (-1, -1)
+
+    def size_bytes(self) -> int:
+        """The size of the unsettled proposals."""
+        return sum(len(data) for _, data in self.unsettled.values())
+
     def take(self, route: tuple[int, int], now_ms: int, retry_ms: int) -> list[Proposal]:
         """What is to be sent now along this route (leader, term).
 

@@ -31,6 +31,9 @@ KEPT_CHANGES: Final = 10_000
 REPEAT_MS: Final = 2000
 """An unchanged report is sent again after this time, because messages can be lost."""
 
+SITE_REPEAT_MS: Final = 30_000
+"""The same between a site and a voter."""
+
 DISPUTE_MS: Final = 1000
 """How long a node that differs from a peer stays ready while it waits for the reports of the others."""
 
@@ -172,7 +175,8 @@ class OutcomeCheck:
         value = self.hash.at(confirmed)
         report = Outcomes(core.cluster, core.applied, self.hash.value, 0 if value is None else confirmed, value or 0)
         for node_id, peer in self._peers.items():
-            if report != peer.sent or core.now >= peer.sent_ms + REPEAT_MS:
+            repeat_ms = SITE_REPEAT_MS if core.config.hub_only or node_id in core.sites.ids else REPEAT_MS
+            if report != peer.sent or core.now >= peer.sent_ms + repeat_ms:
                 peer.sent, peer.sent_ms = report, core.now
                 core.send(node_id, report)
 

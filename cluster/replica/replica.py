@@ -105,11 +105,13 @@ class Replica:
             self.applier.check.receive(self.core, sender, message)
         self.core.step(sender, message)
 
-    def peer_connected(self, node_id: int, incarnation: int = 0) -> None:
+    def peer_connected(self, node_id: int, incarnation: int = 0, is_site: bool = False) -> None:
         """Messages to and from this node go through now (handshake done, both directions)."""
         self.has_ready = True
         self.applier.check.forget(node_id)
-        self.core.connected(node_id, incarnation)
+        self.core.connected(node_id, incarnation, is_site)
+        if self.config.hub_only and self.core.leader in (None, node_id):
+            self._outbox.resend()
 
     def peer_disconnected(self, node_id: int) -> None:
         """Handle a peer's closed connection or keep-alive timeout."""
@@ -430,7 +432,8 @@ class Replica:
         joining = {i: member for i, (member, _) in core.membership.joiners.items()}
         listed = {i: m for i in ids if (m := core.configuration.member(i)) is not None}
         known = core.known if not ids or core.id not in ids else {}
-        return {i: m for i, m in (joining | known | listed).items() if m.addr and i != core.id}
+        wanted = core.sites.hub() if self.config.hub_only else joining | known | listed
+        return {i: m for i, m in wanted.items() if m.addr and i != core.id}
 
     # ---- proposals ----
 
@@ -447,7 +450,10 @@ class Replica:
                 if proposals:
                     self._append(core.id, core.incarnation, proposals)
         elif core.leader in core.present:
-            proposals = self._outbox.take((core.leader, core.term), core.now, self._retry_ms)
+            retry_ms = self._retry_ms
+            if self.config.hub_only:
+                retry_ms = core.sites.proposal_retry_ms(self._outbox.size_bytes())
+            proposals = self._outbox.take((core.leader, core.term), core.now, retry_ms)
             for some in batches(proposals) if proposals else ():
                 core.send(core.leader, Propose(core.cluster, core.incarnation, some))
 

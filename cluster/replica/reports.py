@@ -24,7 +24,7 @@ def members_of(status: ReplicaStatus, silences: Silences = _NONE) -> list[Member
             node_id=member.node_id,
             addr=member.addr,
             qrank=member.rank,
-            state="active" if member.node_id in status.present else "offline" if member.addr else "unknown",
+            state=_member_state(status, member),
             is_leader=member.node_id == status.leader,
             is_self=member.node_id == status.node_id,
             counts=member.node_id in status.present - status.without_memory,
@@ -32,6 +32,14 @@ def members_of(status: ReplicaStatus, silences: Silences = _NONE) -> list[Member
         )
         for member in sorted(status.members)
     ]
+
+
+def _member_state(status: ReplicaStatus, member: Member) -> str:
+    if member.node_id in status.present:
+        return "active"
+    if member.node_id in status.unlinked:
+        return "unlinked"
+    return "offline" if member.addr else "unknown"
 
 
 def report_of(
@@ -122,7 +130,8 @@ def why_no_leader(status: ReplicaStatus, silences: Silences) -> str:
     if status.leader is not None:
         return ""
     silent = ", ".join(f"node {i} for {s:.0f} s" for i, s in sorted(silences.items()))
-    away = ", ".join(f"node {m.node_id}" for m in sorted(status.members) if m.node_id not in status.present)
+    absent = {m.node_id for m in status.members} - status.present - status.unlinked
+    away = ", ".join(f"node {i}" for i in sorted(absent))
     told_already = not status.has_quorum  # the sum names them
     parts = (silent and f"no answer from {silent}", "" if told_already else away and f"no connection with {away}")
     return "; ".join(filter(None, parts))

@@ -29,6 +29,8 @@ class ReplicaStatus:
         ready: a member, synchronised, with a leader and a quorum: what wait_ready() waits for.
         waiting_for: while it is not ready: what it waits for, in words, with the nodes named; else "".
         divergence: why the node must not serve its replicated tables, or None.
+        unlinked: the members to which this node, a site, is not meant to connect.
+        sites: the connected members that are sites.
     """
 
     node_id: int
@@ -53,6 +55,8 @@ class ReplicaStatus:
     ready: bool
     waiting_for: str
     divergence: OutcomesDiffer | None = None
+    unlinked: frozenset[int] = frozenset()
+    sites: frozenset[int] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,6 +114,8 @@ def status_of(core: Core, caught_up: bool, may_propose: bool, divergence: Outcom
         ready=not waiting_for,
         waiting_for=waiting_for,
         divergence=divergence,
+        unlinked=core.sites.unlinked(),
+        sites=core.sites.ids,
     )
 
 
@@ -142,7 +148,7 @@ def count_of(core: Core) -> QuorumCount:
     here, counting = {core.id, *core.present}, core.counting()
     members = core.configuration.members
     present = tuple(m for m in members if m.node_id in here)
-    missing = tuple(m for m in members if m.node_id not in here)
+    missing = tuple(m for m in members if m.node_id not in here and (m.rank or not core.config.hub_only))
     without_memory = tuple(m for m in present if m.node_id not in counting)
     present_rank = sum(m.rank for m in members if m.node_id in counting)
     total_rank = sum(m.rank for m in members)

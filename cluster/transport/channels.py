@@ -3,6 +3,8 @@
 Large messages use the bulk connection, so they never delay heartbeats. If a small Append overtook a large one, the
 follower would reject it and the leader would resend. Appends therefore stay on the bulk connection until all sent there
 are acknowledged. This affects only speed: the core is safe under any message order.
+
+All Appends to a site use the bulk connection, because even small ones can queue on its link.
 """
 
 from typing import Final
@@ -28,6 +30,8 @@ class ChannelSelector:
         """The lane of a message that is sent now, as the transport takes it."""
         if not isinstance(message, Append):
             return 0 if type(message) is SnapshotChunk else None
+        if to in self._leading.core.sites.ids:
+            return 0
         left = MOST_BEHIND
         if size_bytes < BULK_FROM:
             if to not in self._in_bulk:

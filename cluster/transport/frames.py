@@ -7,6 +7,9 @@ The dialling node sends; the other answers only the handshake and pings. With di
 (cluster/threads/event_loop.py), both send on the control connection dialled by the lower id, so replies carry
 the TCP acknowledgements. This does not apply to TLS, which asyncio cannot half-close (``Link.close``).
 
+A *site* (``hub_only``) is never dialled. It opens a control connection and `SITE_CHANNELS` to each voter, and both ends
+send on them. If one breaks, all are closed, so no frame is lost while the peer is up.
+
 The content after the kind is:
 
 - AUTH: a SCRAM message; see secret.py.
@@ -66,3 +69,6 @@ def bulk_channel(lane: int, pool: int) -> str:
 
 
 BULK_CHANNELS: Final = frozenset(bulk_channel(lane, MAX_BULK) for lane in range(MAX_BULK))
+
+SITE_CHANNELS: Final = (bulk_channel(0, 2), bulk_channel(1, 2))
+"""A site's bulk connections: one for the log and snapshots, and one for exchanges and peer calls."""

@@ -12,6 +12,7 @@ reasons are checked in this order:
 - mode (fatal): the nodes' modes differ.
 - dictionary (fatal): the dictionaries differ. The refusal lists the differences.
 - protocol (fatal): the node does not support the lowest or the active feature level (cluster/features.py).
+- site: this node is ``hub_only``, so it opens its connections itself.
 - stopping: this node is about to leave.
 - connection: never sent. The dialler found that the peer refuses TLS or uses another protocol.
 
@@ -29,7 +30,7 @@ from hashlib import sha256
 from typing import Any, Final
 
 from exdbsql.cluster.core.lineage import LONGEST, Lineage, are_kin
-from exdbsql.cluster.features import LOWEST_LEVEL
+from exdbsql.cluster.features import LOWEST_LEVEL, SITE_LINKS
 from exdbsql.cluster.parameters import MAX_NODE_ID
 from exdbsql.cluster.transport.frames import BULK_CHANNELS, CONTROL, HELLO, REFUSED, WELCOME
 from exdbsql.cluster.transport.wire import HANDSHAKE_LIMIT
@@ -72,6 +73,7 @@ class Hello:
         dials: the node that it means to reach; -1 where it answers.
         level: the highest feature level that it supports (``features.py``).
         known_levels: the feature levels that it knows of, as (node id, level).
+        hub_only: it is a site, which opens all of its connections.
     """
 
     node_id: int
@@ -88,6 +90,7 @@ class Hello:
     dials: int = -1
     level: int = 0
     known_levels: tuple[tuple[int, int], ...] = ()
+    hub_only: bool = False
 
     def to_frame(self, kind: int = HELLO, version: int = PROTOCOL_VERSION) -> list[Any]:
         """The frame that says it; `kind` is HELLO or WELCOME."""
@@ -109,6 +112,7 @@ class Hello:
             self.dials,
             self.level,
             [list(known) for known in self.known_levels],
+            self.hub_only,
         ]
 
 
@@ -209,6 +213,7 @@ def read_hello(frame: list[Any]) -> Hello:
             _int(frame[14]) if len(frame) > 14 else -1,  # nodes of before say nothing of it
             _int(frame[15]) if len(frame) > 15 else 0,
             tuple((_node_id(node), _int(level)) for node, level in frame[16]) if len(frame) > 16 else (),
+            len(frame) > 17 and frame[17] is True,
         )
     except (ValueError, TypeError, LookupError, RecursionError) as error:
         raise ProtocolError(f"a hello is malformed: {error}") from None
@@ -249,6 +254,9 @@ def refuse_level(hello: Hello, own: Hello, active_level: int) -> Refusal | None:
         )
         is_fatal = own.running and active_level >= LOWEST_LEVEL  # until then, the peer is a valid member
         return Refusal("protocol", message, (advice,), fatal=is_fatal, refused_by=own.node_id)
+    if own.hub_only and hello.level < SITE_LINKS:
+        message = f"node {hello.node_id} runs a release that does not support hub_only"
+        return Refusal("protocol", message, refused_by=own.node_id)
     if hello.level >= active_level:
         return None
     message = (

@@ -123,6 +123,7 @@ class Link(asyncio.Protocol):
         incarnation: the incarnation at the other end.
         channel: "control" or "bulk", "" until the handshake has told.
         last_heard: `time.monotonic()`, which is the event loop's time, in s, at which something last arrived.
+        last_pinged: the time of the last ping.
         last_pong: number of the newest ping that was answered.
         deciding: the handshake waits for the answer of a third process.
         problem: what ended it; where the handshake was not over, the owner says so.
@@ -137,7 +138,7 @@ class Link(asyncio.Protocol):
         self.node_id = -1
         self.incarnation = 0
         self.channel = ""
-        self.last_heard = 0.0
+        self.last_heard = self.last_pinged = 0.0
         self.last_pong = 0
         self.deciding = False
         self.problem: Exception | None = None
@@ -314,6 +315,7 @@ class Link(asyncio.Protocol):
     def ping(self) -> int:
         """Ask for a sign of life; `last_pong` reaches the number returned once it has come."""
         self._pings += 1
+        self.last_pinged = monotonic()
         self.send([PING, self._pings])
         return self._pings
 

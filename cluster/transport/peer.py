@@ -2,7 +2,7 @@
 
 import asyncio
 
-from exdbsql.cluster.transport.frames import CONTROL
+from exdbsql.cluster.transport.frames import CONTROL, SITE_CHANNELS, bulk_channel
 from exdbsql.cluster.transport.link import Link
 
 
@@ -11,6 +11,10 @@ class Peer:
 
     Attributes:
         wanted: the owner wants to be connected to it; else it is only dialled back while it is there itself.
+        is_site: it has announced ``hub_only``, so it is not dialled.
+        is_one_way: it or this node is a site, which opens all connections.
+        may_be_site: it is dialled rarely until it has connected to this node.
+        has_dialled: set when it has connected to this node.
         addr: its address in the member list, or "".
         configured_addr: its address in this node's parameters, or "".
         advertised_addr: the address in its latest hello, or "".
@@ -30,8 +34,12 @@ class Peer:
         "cluster_id",
         "configured_addr",
         "dialling",
+        "has_dialled",
         "incarnation",
         "incoming",
+        "is_one_way",
+        "is_site",
+        "may_be_site",
         "node_id",
         "outgoing",
         "unreachable",
@@ -50,6 +58,8 @@ class Peer:
         self.cluster_id = 0
         self.up = False
         self.wanted = False
+        self.is_site = self.is_one_way = self.may_be_site = False
+        self.has_dialled = asyncio.Event()
         self.outgoing: dict[str, Link] = {}
         self.incoming: dict[str, Link] = {}
         self.waiting: dict[str, list[bytes]] = {}
@@ -86,9 +96,25 @@ class Peer:
         del side[link.channel]
         return True
 
+    def bulk_channel(self, lane: int, pool: int) -> str:
+        """The channel that carries a lane."""
+        return SITE_CHANNELS[min(lane, 1)] if self.is_one_way else bulk_channel(lane, pool)
+
+    def sender(self, channel: str) -> Link | None:
+        """The connection on which this node sends the frames of a channel."""
+        return (self.incoming if self.is_site else self.outgoing).get(channel)
+
     def is_complete(self) -> bool:
-        """Whether control connections of both directions are there."""
+        """Whether frames can travel in both directions."""
+        if self.is_one_way:
+            return self.sender(CONTROL) is not None
         return CONTROL in self.outgoing and CONTROL in self.incoming
+
+    def drop_links(self) -> None:
+        """Abort and remove all connections."""
+        for link in self.links():
+            self.remove(link)
+            link.abort()
 
     def stop_dialling(self) -> None:
         """Cancel the tasks that keep outgoing connections."""

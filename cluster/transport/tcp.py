@@ -3,11 +3,10 @@
 It runs in the listener's event loop and starts no threads. It guarantees:
 
 1. A peer is *up* while control connections in both directions have completed the handshake with the same incarnation.
-   `peer_up` and `peer_down` alternate.
+   With a site, one connection serves both directions (frames.py). `peer_up` and `peer_down` alternate.
 2. Frames of one channel arrive in order, or the channel's failure is reported.
-3. A closed connection is detected immediately. A connection that is silent for ``keepAliveTime * keepAliveProbes`` is
-   closed. Stalls of this process do not count as silence.
-4. Lost connections to wanted peers are retried every ``connectInterval``.
+3. A closed connection is detected immediately. A silent one is closed (failure_detector.py).
+4. Lost connections to wanted peers are retried every ``connectInterval``, by at least one side.
 5. A node id is refused while another process with that id answers a ping. A killed process has closed its connections,
    so its successor is admitted immediately.
 6. Data from an unknown client only closes that client's connection.
@@ -23,13 +22,15 @@ import logging
 import socket
 import ssl
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from exdbsql.cluster.parameters import TcpParameters
 from exdbsql.cluster.threads import event_loop
 from exdbsql.cluster.threads.strand import Strand
-from exdbsql.cluster.transport.frames import AUTH, CONTROL, DISCOVER, HELLO, REFUSED, WELCOME, bulk_channel
+from exdbsql.cluster.transport.failure_detector import FailureDetector
+from exdbsql.cluster.transport.frames import AUTH, CONTROL, DISCOVER, HELLO, REFUSED, SITE_CHANNELS, WELCOME
 from exdbsql.cluster.transport.handshake import (
     Hello,
     Refusal,
@@ -66,8 +67,8 @@ MAX_STRANGERS: Final = 128
 MANY_REFUSALS: Final = 1000
 """So many different ones are remembered: what a stranger says is in them."""
 
-SHORTEST_SILENCE_S: Final = 1.0
-"""A node that says nothing for less may just be busy, however often it is asked, in s."""
+RARE_DIAL_S: Final = 10.0
+"""The pause between attempts to reach a node that may be a site. Any node dials the voters itself."""
 
 POLL_S: Final = 0.02
 """How often an open question about a taken node id is looked at, in s."""
@@ -144,6 +145,7 @@ class TcpTransport:
         configured: Sequence[str] = (),
         secret: str | None = None,
         secret_required: bool = True,
+        hub_only: bool = False,
     ) -> None:
         """`strand`: runs all calls of `owner` and `acceptor` that change their state.
 
@@ -155,6 +157,8 @@ class TcpTransport:
         self._listen = listen or addr
         self._configured = configured
         self._secret = secret
+        self._hub_only = hub_only
+        self._detector = FailureDetector(parameters)
         self._requires_secret = secret is not None and secret_required
         self.parameters = parameters
         self.send_buffer = send_buffer or SEND_BUFFER
@@ -213,12 +217,12 @@ class TcpTransport:
 
     # ---- peers ----
 
-    def connect_to(self, node_id: int, addr: str) -> None:
+    def connect_to(self, node_id: int, addr: str, *, may_be_site: bool = False) -> None:
         """Be connected to this node from now on. `addr` is its address in the member list."""
         if node_id == self.node_id or self._closing:
             return
         peer = self._peer(node_id)
-        peer.wanted = True
+        peer.wanted, peer.may_be_site = True, may_be_site
         peer.addr = self._dialable(addr) or peer.addr
         self._part_from(peer)
         self._keep_dialling(peer, CONTROL)
@@ -246,20 +250,24 @@ class TcpTransport:
         peer = self._peers.get(node_id)
         return peer is not None and peer.up
 
+    def is_site(self, node_id: int) -> bool:
+        """Whether a peer has announced ``hub_only``."""
+        return self._peer(node_id).is_site
+
     def up_peers(self) -> list[int]:
         """Ids of the nodes that are up, in order. From any thread."""
         return sorted(peer.node_id for peer in list(self._peers.values()) if peer.up)
 
     def silences(self) -> dict[int, float]:
         """The seconds of silence of each connected node whose pong is overdue."""
-        now, longest = self._loop.time(), 2 * self.parameters.keepAliveTime / 1000
-        links = {peer.node_id: self._control_link(peer) for peer in self._peers.values() if peer.up}
-        silences = {node_id: now - link.last_heard for node_id, link in links.items() if link is not None}
-        return {node_id: silent for node_id, silent in silences.items() if silent > max(longest, SHORTEST_SILENCE_S)}
+        now = self._loop.time()
+        links = {peer: self._control_link(peer) for peer in self._peers.values() if peer.up}
+        silences = {peer: now - link.last_heard for peer, link in links.items() if link is not None}
+        return {peer.node_id: silent for peer, silent in silences.items() if silent > self._detector.overdue_s(peer)}
 
     def round_trip_s(self) -> float:
-        """The round-trip time to the nearest peer in seconds, or 0 if unknown."""
-        links = [self._control_link(peer) for peer in self._peers.values() if peer.up]
+        """The round-trip time to the nearest peer that is no site, in seconds, or 0 if unknown."""
+        links = [self._control_link(peer) for peer in self._peers.values() if peer.up and not peer.is_site]
         return min((link.round_trip_s() for link in links if link is not None), default=0.0)
 
     def send(self, node_id: int, frame: list[Any], lane: int | None = None, may_drop: bool = False) -> bool:
@@ -267,7 +275,7 @@ class TcpTransport:
 
         Without a lane it goes over the control connection; a large one goes over a bulk connection all the same. One
         that may be dropped (its sender says it again) is, while more than `send_buffer` bytes wait for the peer:
-        repeating must not make a slow peer slower.
+        repeating must not make a slow peer slower. A site's frames are never dropped, as they are rarely repeated.
         """
         peer = self._peers.get(node_id)
         if peer is None or not peer.up:
@@ -276,10 +284,11 @@ class TcpTransport:
 
     def unsent_bytes(self, node_id: int, lane: int) -> int:
         """The bytes that wait to be sent on a bulk connection."""
-        peer, channel = self._peers.get(node_id), bulk_channel(lane, self.pool)
+        peer = self._peers.get(node_id)
         if peer is None:
             return 0
-        link = peer.outgoing.get(channel)
+        channel = peer.bulk_channel(lane, self.pool)
+        link = peer.sender(channel)
         return sum(map(len, peer.waiting.get(channel, ()))) if link is None else link.unsent_bytes
 
     def pack(self, frame: list[Any]) -> bytes:
@@ -291,8 +300,9 @@ class TcpTransport:
         peer = self._peers.get(node_id)
         if peer is None or not peer.up:
             return False
-        channel = CONTROL if lane is None and len(data) < BULK_FROM else bulk_channel(lane or 0, self.pool)
-        link = self._control_link(peer) if channel == CONTROL else peer.outgoing.get(channel)
+        channel = CONTROL if lane is None and len(data) < BULK_FROM else peer.bulk_channel(lane or 0, self.pool)
+        link = self._control_link(peer) if channel == CONTROL else peer.sender(channel)
+        may_drop = may_drop and not peer.is_one_way
         if link is not None:
             if may_drop and link.unsent_bytes > self.send_buffer:
                 return False
@@ -307,9 +317,10 @@ class TcpTransport:
 
     def _control_link(self, peer: Peer) -> Link | None:
         """The control connection that this node sends on (``frames.py``)."""
-        return (peer.outgoing if self._direct_polling is None or self.node_id < peer.node_id else peer.incoming).get(
-            CONTROL
-        )
+        if peer.is_one_way:
+            return peer.sender(CONTROL)
+        uses_own = self._direct_polling is None or self.node_id < peer.node_id
+        return (peer.outgoing if uses_own else peer.incoming).get(CONTROL)
 
     def _peer(self, node_id: int) -> Peer:
         peer = self._peers.get(node_id)
@@ -325,7 +336,7 @@ class TcpTransport:
 
     def _keep_dialling(self, peer: Peer, channel: str) -> None:
         task = peer.dialling.get(channel)
-        if self._closing or (task is not None and not task.done()) or not peer.addresses():
+        if self._closing or peer.is_site or (task is not None and not task.done()) or not peer.addresses():
             return
         peer.dialling[channel] = self._spawn(self._dial_for_ever(peer, channel))
 
@@ -337,13 +348,18 @@ class TcpTransport:
 
     async def _dial_for_ever(self, peer: Peer, channel: str) -> None:
         proves = self._requires_secret
-        while not self._closing:
+        while not (self._closing or peer.is_site):
+            peer.has_dialled.clear()
             if not await self._hold_connection(peer, channel, proves):
                 # While the secret is optional, a peer may require it or not know it, so the attempts alternate.
                 proves = self._requires_secret or not proves
             if (channel != CONTROL and not peer.up) or not (peer.wanted or peer.links()):
                 return
             await asyncio.sleep(self.parameters.connectInterval / 1000)
+            if peer.may_be_site and not peer.links():
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(RARE_DIAL_S):
+                        await peer.has_dialled.wait()
 
     async def _hold_connection(self, peer: Peer, channel: str, proves: bool) -> bool:
         """Try the peer's addresses. Return True when an admitted connection has ended, or False if there was none."""
@@ -380,7 +396,7 @@ class TcpTransport:
         """Report failures that point to a wrong configuration. An absent peer is normal while a cluster starts."""
         if isinstance(error, ssl.SSLError):
             self._tell_why(peer, f"no TLS with node {peer.node_id} at {addr}: {error}")
-        elif isinstance(error, (socket.gaierror, ValueError)):
+        elif isinstance(error, (socket.gaierror, ValueError)) and (not peer.may_be_site or peer.links()):
             self._tell_why(peer, f"cannot resolve the address {addr} of node {peer.node_id}: {error}")
         elif not isinstance(error, ConnectionError):
             peer.unreachable.add(addr)
@@ -460,7 +476,9 @@ class TcpTransport:
                 self._note_stranger(link, peer, link.problem)
         if peer is None or not peer.remove(link):
             return
-        if link.channel != CONTROL:
+        if peer.is_one_way:
+            peer.drop_links()
+        elif link.channel != CONTROL:
             self._owner.bulk_down(peer.node_id)
         self._update(peer)
 
@@ -547,6 +565,8 @@ class TcpTransport:
         if refusal.reason == "secret" or (link.proof is not None and not link.proof.is_complete):
             # An unauthenticated refusal must not stop this node.
             self._tell_why(peer, f"authentication with {link.addr} failed: {refusal.message[:200]!r}")
+        elif refusal.reason == "site":
+            peer.may_be_site = True
         elif refusal.reason == "cluster" and len(peer.addresses()) > 1:
             # Another cluster may have taken over an outdated address.
             self._acceptor.refused(replace(refusal, fatal=False))
@@ -576,6 +596,9 @@ class TcpTransport:
             self._refuse(link, refusal, hello.node_id)
             return
         peer = self._peer(hello.node_id)
+        if self._hub_only:
+            link.send_last(Refusal("site", f"node {self.node_id} is hub_only", refused_by=self.node_id).to_frame())
+            return
         if peer.incoming:  # which would be replaced, and the other side closes this one as soon as it hears who answers
             refusal = refuse_another(hello, self._acceptor.own_hello(CONTROL))
         if refusal is not None:
@@ -635,13 +658,21 @@ class TcpTransport:
         peer = self._peer(hello.node_id)
         peer.incarnation = hello.incarnation
         peer.cluster_id = hello.cluster_id if hello.running and not self._acceptor.own_hello(CONTROL).cluster_id else 0
+        peer.is_site, peer.is_one_way = hello.hub_only, hello.hub_only or self._hub_only
+        if peer.is_site and link.channel in peer.incoming:  # the site has given up its earlier connections
+            peer.drop_links()
+            self._mark_down(peer)
         replaced = peer.add(link)
         if replaced is not None:
             replaced.abort()
             self._mark_down(peer)
         if not link.dialled:
             peer.advertised_addr = self._dialable(hello.addr)
+            peer.has_dialled.set()
             self._keep_dialling(peer, CONTROL)
+        elif self._hub_only:
+            for channel in SITE_CHANNELS:
+                self._keep_dialling(peer, channel)
         self._acceptor.admitted(hello)
         self._update(peer)
 
@@ -654,9 +685,10 @@ class TcpTransport:
             self._owner.peer_up(peer.node_id, peer.incarnation)
         elif peer.up and not up:
             self._mark_down(peer)
-        for channel in [channel for channel in peer.waiting if channel in peer.outgoing]:
-            for frame in peer.waiting.pop(channel):
-                peer.outgoing[channel].send_encoded(frame)
+        for channel in list(peer.waiting):
+            if (link := peer.sender(channel)) is not None:
+                for frame in peer.waiting.pop(channel):
+                    link.send_encoded(frame)
 
     def _mark_down(self, peer: Peer) -> None:
         if peer.up:
@@ -683,23 +715,11 @@ class TcpTransport:
         now = self._loop.time()
         held_up = max(0.0, now - self._watch_due)
         for peer in self._peers.values():
-            longest_ms = 0.0
-            for link in peer.links():
-                link.last_heard = now if link.has_drained() else min(now, link.last_heard + held_up)
-                longest_ms = max(longest_ms, self._watch_link(link, (now - link.last_heard) * 1000))
-            if longest_ms and peer.up:  # said once, however many connections there are
-                log.warning("node %d has been silent for %d ms: closing its connections", peer.node_id, int(longest_ms))
+            silent_ms = int(1000 * self._detector.check(peer, now, held_up))
+            if silent_ms and peer.up:
+                log.warning("node %d has been silent for %d ms: closing its connections", peer.node_id, silent_ms)
         self._watch_due = now + self._watch_interval
         self._loop.call_at(self._watch_due, self.turn.strand.run, self._watch)
-
-    def _watch_link(self, link: Link, silent_ms: float) -> float:
-        """For how long a connection was silent that is closed for it, in ms; else 0."""
-        if silent_ms >= self.parameters.silence_ms:
-            link.abort()
-            return silent_ms
-        if silent_ms >= self.parameters.keepAliveTime * 0.5:
-            link.ping()
-        return 0.0
 
 
 def _unusable_address(node_id: int, addr: str, error: OSError) -> ClusterError:

@@ -123,6 +123,8 @@ class _Snapshot:
         node.refuse_in_callback("backup()")
         if replication.is_detached:
             raise ClusterError("a detached node cannot back up all nodes")
+        if node.status().unlinked:
+            raise ClusterError("a hub_only node cannot back up all nodes", hint="Take this backup on a voter.")
         replication.require_quorum()
         peers = [member.node_id for member in node.quorum_report().members if not member.is_self]
         for peer in peers:

@@ -100,7 +100,8 @@ class _StatusCollector(Collector):
     def _member(self, member: MemberStatus) -> None:
         add = partial(self._add, member=str(member.node_id))
         add("member_info", 1, "A member's address and version.", address=member.address, version=member.version or "")
-        add("member_up", member.state == "active", "Whether the member is active.")
+        if member.state != "unlinked":
+            add("member_up", member.state == "active", "Whether the member is active.")
         add("member_rank", member.rank, "The member's voting weight.")
         add("member_lag_entries", member.lag_entries, "Committed log entries that the member has not applied.")
         add("member_lag_seconds", member.lag_s, "The age of the oldest entry that the member has not applied.")

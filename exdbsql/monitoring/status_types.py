@@ -10,7 +10,7 @@ class MemberStatus:
     """A member as the reporting node sees it. Unknown values are None.
 
     Attributes:
-        state: "active", "offline" or "unknown".
+        state: "active", "offline", "unlinked" or "unknown".
         counts: whether its rank counts towards the quorum now.
         silent_s: how long a connected member has not answered.
         applied: the last log position that it is known to have applied.

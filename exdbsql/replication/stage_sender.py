@@ -79,8 +79,9 @@ class StageSender:
             if number == 0 or len(waiting) == WAITING_PARTS:
                 self._wait(stage_id, waiting.popleft(), check)
             if count % LAG_PARTS == 0:
+                status = self.node.status()
                 with suppress(ClusterError), blocking():
-                    self.node.wait_applied_everywhere(LAG_S)
+                    self.node.wait_applied_everywhere(LAG_S, status.present - status.sites)
         for sending in waiting:
             self._wait(stage_id, sending, check)
         return stage_id, count

@@ -1,0 +1,97 @@
+"""The rules for *sites*: learners that connect only to the voters, over links that may be slow (``hub_only``).
+
+A site is in no quorum, so these rules affect only timing and traffic:
+
+1. The leader sends it few heartbeats, and it waits longer for them.
+2. It receives entries in batches, unless it waits for them.
+3. It asks for no read lease, because commits wait for the holder of one.
+4. Data in flight is resent after a reconnection, and otherwise only after a long time. The transport loses nothing
+   while a site is connected, and duplicates would fill its link. Probes carry no entries, so they are cheap to repeat.
+5. No node dials it. It therefore learns of new voters from those that it reaches.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.messages import Hello
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.core.raft import Core
+
+LEADER_TIMEOUT_BEATS: Final = 5
+"""A site has no leader after so many heartbeat intervals of silence."""
+
+DOUBT_BEATS: Final = 2
+"""After so many, a site stops relying on its advisory locks. The leader begins to revoke them half an interval later."""
+
+SLOWEST_BYTES_PER_MS: Final = 16
+"""The rate that a site assumes for its link before it resends proposals."""
+
+
+class Sites:
+    """One node's view of the sites.
+
+    Attributes:
+        ids: the connected sites, including this node if it is one. A node with a rank never counts as a site. The set
+            is replaced and never modified, so any thread may read it.
+    """
+
+    def __init__(self, core: Core) -> None:
+        self.core = core
+        self.ids: frozenset[int] = frozenset()
+        self._announced = {core.id} if core.config.hub_only else set()
+
+    def note(self, node_id: int, is_connected_site: bool) -> None:
+        """Record a change of a connection."""
+        (self._announced.add if is_connected_site else self._announced.discard)(node_id)
+        self.refresh()
+
+    def refresh(self) -> None:
+        """Follow the ranks of the configuration."""
+        self.ids = frozenset(i for i in self._announced if not self.core.configuration.rank(i))
+
+    # ---- on the leader ----
+
+    def silent(self) -> set[int]:
+        """The connected sites that have stopped answering. Locks should not wait for the failure detector."""
+        c, progress = self.core, self.core.leading.progress
+        since_ms = c.now - (DOUBT_BEATS + 0.5) * c.config.site_heartbeat_ms
+        return {i for i in self.ids if i in progress and progress[i].heard_ms < since_ms}
+
+    # ---- on a site ----
+
+    def misses_leader(self) -> bool:
+        """Whether this node is a site that its leader may soon count as `silent`."""
+        c = self.core
+        return c.id in self.ids and c.now > c.heard_leader_ms + DOUBT_BEATS * c.config.site_heartbeat_ms
+
+    def unlinked(self) -> frozenset[int]:
+        """The members to which this node is not meant to connect."""
+        c, configuration = self.core, self.core.configuration
+        if not c.config.hub_only:
+            return frozenset()
+        voters = {m.node_id for m in (*configuration.members, *(configuration.outgoing or ())) if m.rank}
+        return configuration.ids().difference(voters, c.present, [c.id])
+
+    def hub(self) -> dict[int, Member]:
+        """The nodes to dial. Without a leader, the member list may be outdated, so all known voters are tried."""
+        c = self.core
+        return {
+            i: member
+            for i, member in c.known.items()
+            if c.configuration.rank(i) or i == c.leader or (member.rank and c.leader is None)
+        }
+
+    def learn_voters(self, hello: Hello) -> None:
+        """Record the voters of a peer's newer member list (rule 5)."""
+        c = self.core
+        if c.config.hub_only and hello.cluster == c.cluster and hello.configuration.place > c.configuration.place:
+            for member in hello.configuration.members:
+                if member.rank and member.addr and member.node_id != c.id:
+                    c.learn_peer(member)
+
+    def proposal_retry_ms(self, size_bytes: int) -> int:
+        """How long a site waits for proposals of this total size to return as entries (rule 4)."""
+        return LEADER_TIMEOUT_BEATS * self.core.config.site_heartbeat_ms + 2 * size_bytes // SLOWEST_BYTES_PER_MS

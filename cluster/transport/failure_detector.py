@@ -1,0 +1,65 @@
+"""Pings silent connections and closes dead ones.
+
+The *timeout* is ``keepAliveTime * keepAliveProbes``. Between ordinary nodes, each connection is judged alone.
+
+A site's connections share a link that may be slow or metered, and a ping can wait long behind a transfer. Data on any
+of them therefore shows that the peer is alive, and pings are rare. Both ends ping each bulk connection periodically.
+That keeps it open in a NAT router, and reaches a sender whose own pings are queued.
+"""
+
+from typing import Final
+
+from exdbsql.cluster.parameters import TcpParameters
+from exdbsql.cluster.transport.frames import CONTROL
+from exdbsql.cluster.transport.peer import Peer
+
+SHORTEST_SILENCE_S: Final = 1.0
+"""A shorter silence is not reported, because the peer may only be busy."""
+
+CONTROL_PING: Final = 0.3
+"""The silence after which a site's control connection is pinged, in timeouts."""
+
+BULK_PING: Final = 2
+"""The interval between the pings of a site's bulk connection, in timeouts."""
+
+LONE_SILENCE: Final = 6
+"""The silence that closes one connection of a site although another one works, in timeouts."""
+
+
+class FailureDetector:
+    """Judges the connections of one node. Times are in seconds of the event loop's clock."""
+
+    def __init__(self, parameters: TcpParameters) -> None:
+        self._ping_s = parameters.keepAliveTime / 1000
+        self._timeout_s = parameters.silence_ms / 1000
+
+    def overdue_s(self, peer: Peer) -> float:
+        """The silence from which a connected peer is reported as silent."""
+        unasked_s = CONTROL_PING * self._timeout_s if peer.is_one_way else 0.0
+        return max(unasked_s + 2 * self._ping_s, SHORTEST_SILENCE_S)
+
+    def check(self, peer: Peer, now: float, stalled_s: float) -> float:
+        """Ping or close the peer's connections. Return the silence for which one was closed, or 0.
+
+        `stalled_s` is the time that this process has lost since the last call. It does not count as silence.
+        """
+        links = peer.links()
+        for link in links:
+            link.last_heard = now if link.has_drained() else min(now, link.last_heard + stalled_s)
+        is_alive = peer.is_one_way and any(now - link.last_heard < self._timeout_s for link in links)
+        fatal = []
+        for link in links:
+            silent_s = now - link.last_heard
+            if silent_s >= self._timeout_s * (LONE_SILENCE if is_alive else 1):
+                link.abort()
+                fatal.append(silent_s)
+            elif self._needs_ping(peer, link.channel, silent_s, now - link.last_pinged):
+                link.ping()
+        return min(fatal, default=0.0)
+
+    def _needs_ping(self, peer: Peer, channel: str, silent_s: float, unpinged_s: float) -> bool:
+        if not peer.is_one_way:
+            return silent_s >= self._ping_s / 2
+        if channel == CONTROL:
+            return silent_s >= CONTROL_PING * self._timeout_s
+        return unpinged_s >= BULK_PING * self._timeout_s
