@@ -338,6 +338,8 @@ class ClusterParams:
             raise wrong("hub_only", 'is for TCP only, and nwtype is "MPI"')
         if rank := self.nodes[self.nodeId].qrank:
             raise wrong("hub_only", f"needs qrank 0, but node {self.nodeId} has qrank {rank}")
+        if not any(node.qrank and node.addr for node in self.nodes):
+            raise wrong("hub_only", "needs the address of a voter in nodes")
         if self.quorumCallback is not None:
             raise wrong("hub_only", "cannot be combined with quorumCallback, under which any node can lead")
 

@@ -479,6 +479,8 @@ class Bootstrap:
                 if c.config.founds
                 else {i for i, member in c.known.items() if member.addr}
             )
+            if c.config.hub_only:
+                asked &= c.sites.hub().keys()
             missing = sorted(asked - {c.id} - self.facts.keys())
             if not self._is_free():
                 return f"the cluster that it left; not heard of: {_names(missing)}"
@@ -487,7 +489,7 @@ class Bootstrap:
             founder = "" if self.founder is None else f" with node {self.founder}"
             return f"an election in the cluster that it founds{founder}"
         everyone = self._everyone() - {c.id}
-        silent = sorted(everyone.difference(self.facts))
+        silent = sorted(everyone.difference(self.facts, c.sites.unlinked()))
         astray = sorted(
             i for i in everyone.intersection(self.facts) if self.facts[i].hello.cluster not in (0, c.cluster)
         )

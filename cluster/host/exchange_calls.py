@@ -21,9 +21,9 @@ it returns, and a CREATE TABLE just before the exchange may not be everywhere.""
 
 
 class ExchangeCalls:
-    """One node's exchange calls. `wait_everywhere` waits, with a timeout in seconds, until all nodes have caught up."""
+    """One node's exchange calls. `wait_everywhere` waits, with a timeout in seconds, until nodes have caught up."""
 
-    def __init__(self, listener: Listener, wait_everywhere: Callable[[float], None]) -> None:
+    def __init__(self, listener: Listener, wait_everywhere: Callable[[float, Sequence[int] | None], None]) -> None:
         self._listener = listener
         self._wait_everywhere = wait_everywhere
         self._running: dict[Wait, tuple[str, Callable[[], Progress | None]]] = {}
@@ -82,7 +82,7 @@ class ExchangeCalls:
                 )
         else:
             peers.is_wanted = True
-        return peers.unshipped(one.node_id for one in runtime.status.members if one.node_id != runtime.node_id)
+        return peers.unshipped(sorted(runtime.neighbours()))
 
     def _exchange(
         self,
@@ -112,7 +112,7 @@ class ExchangeCalls:
         try:
             self._running[wait] = call.removesuffix("()").upper(), progress
             with suppress(ClusterError):  # what keeps a node from it is said by the exchange
-                self._wait_everywhere(DEFINED_S if timeout is None else min(timeout, DEFINED_S))
+                self._wait_everywhere(DEFINED_S if timeout is None else min(timeout, DEFINED_S), nodes)
             result = self._listener.call(call, begin, timeout)
         except BaseException:
             # Ctrl-C in a program, or its time is over: rows are not to be taken behind its back

@@ -174,7 +174,7 @@ class ReachabilityTransfer:
     def look(self, now: float) -> None:
         """Report the reachable nodes if this node has a quorum but no leader. Called periodically."""
         status = self._runtime.status
-        if status.leader is not None or not status.has_quorum or status.node_id in status.sites:
+        if status.leader is not None or not status.has_quorum or self._runtime.node_id in status.sites:
             self._report_at = now + LEADERLESS_S
         elif now >= self._report_at:
             self._tell(self._runtime.connected(), now)
@@ -207,7 +207,7 @@ class ReachabilityTransfer:
         """This node leads: hand over where the other one is a better place for that."""
         replica = self._runtime.replica
         voters = {member.node_id for member in self._runtime.status.members if member.rank}
-        reached, answering = reached & self._runtime.members(), replica.answering() - replica.core.sites.ids
+        reached, answering = reached & self._runtime.members(), replica.answering() - self._runtime.status.sites
         if node_id not in voters & answering or len(reached) <= len(answering) or self._is_too_soon(now):
             return
         missed = ", ".join(f"node {i}" for i in sorted(reached - answering))

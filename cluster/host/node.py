@@ -652,7 +652,9 @@ class ClusterNode:
         return f"this node takes no more commits: {ended_by}" if ended_by else ""
 
     def _configured(self) -> list[Member]:
-        return [Member(node_id, node.addr, node.qrank) for node_id, node in enumerate(self._runtimes.params.nodes)]
+        params = self._runtimes.params
+        members = [Member(node_id, node.addr, node.qrank) for node_id, node in enumerate(params.nodes)]
+        return [one for one in members if one.rank or one.node_id == self.node_id or not params.hub_only]
 
     def cluster_state(self) -> ClusterState:
         """What this node is doing in its cluster."""

@@ -527,7 +527,7 @@ class Runtime:
     def _connect_to_peers(self) -> None:
         assert self._transport is not None
         peers = self.replica.peers()
-        is_voter = self.replica.core.configuration.rank(self.node_id) > 0
+        is_voter = (self.replica.core.configuration.member(self.node_id) or self.replica.core.me).rank > 0
         for node_id, member in peers.items():
             self._transport.connect_to(node_id, member.addr, may_be_site=is_voter and not member.rank)
         for node_id in self._connected_to - peers.keys():

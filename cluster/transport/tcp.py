@@ -381,6 +381,8 @@ class TcpTransport:
         return False
 
     def _send_hello(self, link: Link) -> None:
+        if self._hub_only and link.channel != CONTROL:  # a large frame may arrive together with the WELCOME
+            link.reader.limit = FRAME_LIMIT
         link.send(replace(self._acceptor.own_hello(link.channel), dials=link.node_id).to_frame())
 
     async def _dial(self, peer: Peer, addr: str) -> Link | None:

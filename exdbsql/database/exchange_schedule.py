@@ -81,7 +81,8 @@ class ExchangeSchedule(Schedule):
             session.cancel()
 
     def _follow_members(self) -> None:
-        nodes = self._nodes or [member.node_id for member in self._node.quorum_report().members]
+        members = self._node.quorum_report().members
+        nodes = self._nodes or [member.node_id for member in members if member.state != "unlinked"]
         self._statuses = {
             node: self._statuses.get(node) or ExchangeStatus(self._name, self._command, node, self.interval_s)
             for node in nodes

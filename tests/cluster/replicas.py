@@ -84,8 +84,8 @@ class Cluster:
 
     def _connect(self, a: int, b: int) -> None:
         if a != b and frozenset((a, b)) not in self.cut:
-            self.nodes[a].peer_connected(b, self.nodes[b].config.incarnation)
-            self.nodes[b].peer_connected(a, self.nodes[a].config.incarnation)
+            self.nodes[a].peer_connected(b, self.nodes[b].config.incarnation, self.nodes[b].config.hub_only)
+            self.nodes[b].peer_connected(a, self.nodes[a].config.incarnation, self.nodes[a].config.hub_only)
 
     def crash(self, node_id: int) -> None:
         del self.nodes[node_id]

@@ -71,6 +71,7 @@ def test_a_node_that_is_cut_off_says_who_does_not_answer(three: Cluster, cuts: s
 def test_a_node_without_a_leader_says_whom_it_does_not_reach() -> None:
     members = tuple(Member(i, f"h:{i}", 1) for i in range(5))
     status: Any = SimpleNamespace(leader=None, has_quorum=True, members=members, present=frozenset((0, 1, 2)))
+    status.unlinked = frozenset()
     assert why_no_leader(status, {2: 4.2}) == "no answer from node 2 for 4 s; no connection with node 3, node 4"
     assert why_no_leader(status, {}) == "no connection with node 3, node 4"
     status.has_quorum = False
@@ -87,7 +88,7 @@ class _Stay:
         self.handed_to: list[int] = []
         self.silences: dict[int, float] = {}
         members = [SimpleNamespace(node_id=i, rank=int(i != 3)) for i in range(5)]
-        self.status = SimpleNamespace(leader=0, has_quorum=True, members=members)
+        self.status = SimpleNamespace(sites=frozenset(), leader=0, has_quorum=True, members=members)
         self.replica = SimpleNamespace(
             answering=lambda: frozenset((0, 1, 2, 3)), transfer_leadership=self.handed_to.append
         )

@@ -27,6 +27,7 @@ from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
 from exdbsim.sequence_world import SequenceWorld
 from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
+from exdbsim.star import Star
 from exdbsim.world import Breaker, World
 
 TAIL = 60
@@ -67,6 +68,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "engine-disks": lambda seed, trace: World(seed, trace=trace, machine=EngineMachine, disks=True),
     "reads": lambda seed, trace: Reads(seed, trace=trace),
     "leases": lambda seed, trace: Leases(seed, trace=trace),
+    "star": lambda seed, trace: Star(seed, trace=trace),
     "wildclocks": lambda seed, trace: WildClocks(seed, trace=trace),
     "regrets": lambda seed, trace: Regrets(seed, trace=trace),
     "cramped": lambda seed, trace: Cramped(seed, trace=trace),

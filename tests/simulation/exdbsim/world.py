@@ -257,7 +257,7 @@ class World:
         if node.up or node.gone or self.is_stopping:
             return
         self.say(f"{node.id} starts, marker {node.marker is not None}, {'disk' if node.durable else 'no disk'}")
-        node.start(self.rng.getrandbits(64) | 1, self.rng.getrandbits(32), self.lazy, **self.timing)
+        node.start(self.rng.getrandbits(64) | 1, self.rng.getrandbits(32), self.lazy, **self.settings(node))
         self.checks.started(node)
         self.checks.watch(node)
         self.meetings.watch(node)
@@ -268,6 +268,10 @@ class World:
         for other in self.nodes:
             if other is not node:
                 self.at(self.rng.randrange(1, 40), lambda o=other: self.relink(node, o))
+
+    def settings(self, node: SimNode) -> dict[str, int]:
+        """Further fields of a starting node's ReplicaConfig."""
+        return self.timing
 
     def equip(self, node: SimNode) -> None:
         """A node that starts gets what else belongs to it."""
@@ -382,7 +386,7 @@ class World:
                 one.replica.peer_disconnected(other.id)
             if together and seen != other.incarnation:
                 self.linked[one.id, other.id] = other.incarnation
-                one.replica.peer_connected(other.id, other.incarnation)
+                one.replica.peer_connected(other.id, other.incarnation, other.replica.config.hub_only)
             self.turn(one)
 
     def relink_all(self) -> None:
