@@ -5,7 +5,7 @@ above, because a diskless node loses its rows when it restarts. A row carries th
 leaves a *tombstone*, a dot without a row. The *version vector* gives, for each origin, the counter up to which all
 changes are present.
 
-A log per origin maps the current counters to their keys, in blocks of consecutive counters. The changes that a vector
+A log per origin maps the current counters to their keys, in blocks (:mod:`.counter_ranges`). The changes that a vector
 does not cover are thus found and counted block by block. Readers share the blocks, and a writer copies a shared block
 before it changes it. An origin with no current dot has no log. :mod:`.disk.dots` holds the dots of a table on disk.
 
@@ -17,13 +17,14 @@ Pruning is unsafe unless incarnations are numbered by consensus. They are unorde
 unknown one. A node that missed the pruning would restore deleted rows or report false conflicts.
 """
 
-from bisect import bisect_left
+from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
 from operator import itemgetter
 from typing import TYPE_CHECKING, ClassVar, Final, TypeAlias
 
+from exdbsql.engine.mvcc.counter_ranges import CounterRanges, split_at
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.knowledge import Knowledge, merged
@@ -38,6 +39,7 @@ Block: TypeAlias = dict[int, Key]
 """Keys by counter."""
 
 BLOCK_BITS: Final = 10
+"""A block is full with 2 ** BLOCK_BITS dots."""
 COMPACT_AT: Final = frozenset({4, 32, 256})
 """A block is copied when it shrinks to one of these sizes, because a dict keeps its largest allocation."""
 BULK: Final = 64
@@ -98,7 +100,7 @@ class Dots:
         self.get: Callable[[Key], Dot | None] = self._by_key.get
         self.floor: dict[int, int] = {}
         self.swept: dict[int, int] = {}
-        self._logs: dict[int, dict[int, Block]] = {}
+        self._logs: dict[int, CounterRanges[Block]] = {}
         self._shared: set[int] = set()  # the ids of the blocks that a reader may hold
 
     @property
@@ -157,17 +159,18 @@ class Dots:
                 self._assign_one(key, dot)
         else:
             self._unlog(filter(None, map(self._by_key.get, keys)))
-            start = 0
-            while start < len(counters):
-                number = counters[start] >> BLOCK_BITS
-                stop = bisect_left(counters, (number + 1) << BLOCK_BITS, start)
-                self._writable(dots[0][0], number).update(zip(counters[start:stop], keys[start:stop], strict=True))
-                start = stop
+            origin, at = dots[0][0], 0
+            while at < len(counters):
+                block = self._block_for(origin, counters[at])
+                in_range = bisect_right(counters, self._logs[origin].last_of(counters[at]), at)
+                stop = min(in_range, at + (1 << BLOCK_BITS) - len(block))
+                block.update(zip(counters[at:stop], keys[at:stop], strict=True))
+                at = stop
             self._by_key.update(zip(keys, dots, strict=True))
         untrack(self._by_key)
 
     def _assign_one(self, key: Key, dot: Dot) -> None:
-        self._writable(dot[0], dot[1] >> BLOCK_BITS)[dot[1]] = key
+        self._block_for(*dot)[dot[1]] = key
         former = self._by_key.get(key)
         if former is not None and former != dot:
             self._unlog((former,))
@@ -176,57 +179,71 @@ class Dots:
             untrack(key)
         self._by_key[key] = dot
 
-    def _writable(self, origin: int, number: int) -> Block:
+    def _block_for(self, origin: int, counter: int) -> Block:
+        """Return the writable block of a counter, with room for it."""
         log = self._logs.get(origin)
         if log is None:
-            log = self._logs[origin] = {}
-        block = log.get(number)
+            log = self._logs[origin] = CounterRanges()
+        start = log.start_of(counter)
+        block = log.get(start)
         if block is None:
-            block = log[number] = {}
-        elif id(block) in self._shared:
-            log[number] = block.copy()
-            self._shared.discard(id(block))
-            return log[number]
-        return block
+            log.put(start, {})
+        elif len(block) >> BLOCK_BITS:
+            middle, moved = split_at(counter, sorted(one for one in block if one >= counter), len(block))
+            log.put(middle, {one: self._writable(log, start).pop(one) for one in moved})
+            if moved:
+                self._compact(origin, start)
+            start = log.start_of(counter)
+        return self._writable(log, start)
+
+    def _writable(self, log: CounterRanges[Block], start: int) -> Block:
+        block = log[start]
+        if id(block) not in self._shared:
+            return block
+        log[start] = block.copy()
+        self._shared.discard(id(block))
+        return log[start]
 
     def _unlog(self, dots: Iterable[Dot]) -> None:
         for origin, counter in dots:
-            number = counter >> BLOCK_BITS
-            block = self._writable(origin, number)
+            log = self._logs.get(origin)
+            if log is None or (start := log.start_of(counter)) not in log:
+                continue
+            block = self._writable(log, start)
             block.pop(counter, None)
             if not block:
-                del self._logs[origin][number]
-                if not self._logs[origin]:
+                log.remove(start)
+                if not log:
                     del self._logs[origin]
-            elif len(block) in COMPACT_AT and number != self.vector.get(origin, 0) >> BLOCK_BITS:
-                self._compact(origin, number)
+            elif len(block) in COMPACT_AT and start != log.starts[-1]:
+                self._compact(origin, start)
 
-    def _compact(self, origin: int, number: int) -> None:
+    def _compact(self, origin: int, start: int) -> None:
         log = self._logs[origin]
-        log[number] = dict(log[number].items())
+        log[start] = dict(log[start].items())
 
     def rebuild(self, made: KeyDots | DotRun) -> None:
         """As `record`, where an earlier `record` of the same dots was interrupted."""
         self._logs = {}
         for key, (origin, counter) in self._by_key.items():
-            self._writable(origin, counter >> BLOCK_BITS)[counter] = key
+            self._block_for(origin, counter)[counter] = key
         self.record(made)
 
     def forget(self, keys: Iterable[Key]) -> None:
         """Remove the dots of rows without leaving tombstones."""
         self._unlog([self._by_key.pop(key) for key in keys if key in self._by_key])
 
-    def _blocks_after(self, vector: Mapping[int, int]) -> list[tuple[int, Block]]:
-        found = []
+    def _blocks(self, low: Mapping[int, int], high: Mapping[int, int], *, shares: bool) -> Iterator[tuple[int, Block]]:
         for origin, log in sorted(self._logs.items()):
-            known = vector.get(origin, 0)
-            if known >= self.vector.get(origin, 0):
-                continue
-            first = known >> BLOCK_BITS
-            if rest := {counter: key for counter, key in log.get(first, {}).items() if counter > known}:
-                found.append((origin, rest))
-            found += [(origin, log[number]) for number in sorted(filter(first.__lt__, log))]
-        return found
+            known, last = low.get(origin, 0), high.get(origin, 0)
+            for start in log.overlapping(known + 1, last) if known < last else ():
+                block = log[start]
+                if start <= known:
+                    block = {counter: key for counter, key in block.items() if counter > known}
+                elif shares:
+                    self._shared.add(id(block))
+                if block:
+                    yield origin, block
 
     def blocks_unknown_to(self, vector: Mapping[int, int]) -> Iterator[tuple[int, Block]]:
         """The dots that `vector` does not cover, as (origin, block). Later changes do not affect the result."""
@@ -234,19 +251,11 @@ class Dots:
 
     def blocks_between(self, low: Mapping[int, int], high: Mapping[int, int]) -> Iterator[tuple[int, Block]]:
         """Like `blocks_unknown_to` for `low`, without the blocks that lie beyond `high`."""
-        found = [
-            (origin, block)
-            for origin, block in self._blocks_after(low)
-            if next(iter(block)) >> BLOCK_BITS <= high.get(origin, 0) >> BLOCK_BITS
-        ]
-        self._shared.update(
-            id(block) for origin, block in found if block is self._logs[origin][next(iter(block)) >> BLOCK_BITS]
-        )
-        return iter(found)
+        return iter(list(self._blocks(low, high, shares=True)))
 
     def count_unknown_to(self, vector: Mapping[int, int]) -> int:
         """The number of rows and tombstones that `vector` does not cover."""
-        return sum(len(block) for _, block in self._blocks_after(vector))
+        return sum(len(block) for _, block in self._blocks(vector, self.vector, shares=False))
 
     def batches_unknown_to(self, vector: Mapping[int, int]) -> Iterator[KeyDots]:
         """Like `blocks_unknown_to`, as keys with their dots, ordered by origin and counter."""

@@ -7,15 +7,17 @@ a zero byte, origin, counter the packed key  the logs of all origins
 the encoded key              origin, counter the dot of a row or tombstone
 ============================ =============== ==========================================
 
-Memory holds only the number of dots in each *span* of 16,384 counters, so that a count reads at most one span per origin.
+Memory holds only the number of dots in each *span*, a range of counters with about 16,384 dots. A count therefore reads
+at most one span per origin.
 """
 
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from struct import Struct
 from typing import Any, Final
 
 from exdbsql.engine.disk.key_space import KeySpace
+from exdbsql.engine.mvcc.counter_ranges import LAST_COUNTER, CounterRanges, split_at
 from exdbsql.engine.mvcc.version_vectors import Block, Dot
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.schema.types.codec import pack, unpack
@@ -25,21 +27,26 @@ SPAN_BITS: Final = 14
 _DOT: Final = Struct(">xQQ")
 
 Span = tuple[int, int]
-"""An origin, and a counter without its last `SPAN_BITS`."""
+"""An origin, and the first counter of the span."""
 CounterRange = tuple[int, int, int]
 """An origin, the counter before the range, and its last counter."""
 
 
 class DotSpace(Mapping[Key, Dot]):
-    """Dots by key, and keys by dot. `counts` has the number of dots in each span that has any."""
+    """Dots by key, and keys by dot. `counts` has the number of dots in each span that has any, by origin."""
 
     def __init__(self, space: KeySpace, counts: Iterable[tuple[Span, int]] = ()) -> None:
         self.space = space
-        self.counts = dict(counts)
+        self.counts: dict[int, CounterRanges[int]] = {}
+        self._set_counts(counts)
         self._unfinished: tuple[dict[bytes, bytes | None], dict[Span, int]] | None = None
 
+    def spans(self) -> list[tuple[Span, int]]:
+        """Return the counts as the constructor takes them."""
+        return [((origin, start), count) for origin, spans in self.counts.items() for start, count in spans.items()]
+
     def __len__(self) -> int:
-        return sum(self.counts.values())
+        return sum(sum(spans.values()) for spans in list(self.counts.values()))
 
     def __iter__(self) -> Iterator[Key]:
         return (_key(data) for _, batch in self.space.pinned().batches(b"\0", b"\1") for data in batch)
@@ -61,23 +68,54 @@ class DotSpace(Mapping[Key, Dot]):
         self._finish()
         encoded = list(map(encode_key, keys))
         pairs: dict[bytes, bytes | None] = dict.fromkeys(filter(None, self.space.get_many(encoded)))
-        growth = _by_span(filter(None, dots))
-        growth.subtract(_by_span(map(_DOT.unpack, pairs)))
+        added, removed = _by_origin(filter(None, dots)), _by_origin(map(_DOT.unpack, pairs))
+        counts = self._counts_after(added, removed)
         packed = [dot and _DOT.pack(*dot) for dot in dots]
         pairs.update((dot, pack(key)) for key, dot in zip(keys, packed, strict=True) if dot)
         pairs.update(zip(encoded, packed, strict=True))
-        self._unfinished = pairs, {span: self.counts.get(span, 0) + more for span, more in growth.items()}
+        self._unfinished = pairs, counts
         self._finish()
 
     def _finish(self) -> None:
         if self._unfinished is not None:
             pairs, counts = self._unfinished
             self.space.write(pairs.items())
-            for span, count in counts.items():
-                self.counts[span] = count
-                if not count:
-                    del self.counts[span]
+            self._set_counts(counts.items())
             self._unfinished = None
+
+    def _counts_after(self, added: Mapping[int, list[int]], removed: Mapping[int, list[int]]) -> dict[Span, int]:
+        """Return the new counts of the spans that a write changes. A full span splits before it takes more dots."""
+        counts: dict[Span, int] = {}
+        for origin in added.keys() | removed.keys():
+            spans, more, fewer = (
+                self.counts.get(origin, CounterRanges()),
+                added.get(origin, []),
+                removed.get(origin, []),
+            )
+            changed: CounterRanges[int] = CounterRanges()
+            for counter, _ in (*spans.groups(more), *spans.groups(fewer)):
+                changed.put(start := spans.start_of(counter), spans.get(start, 0))
+            for counter, _ in spans.groups(more):
+                if (size := changed[start := spans.start_of(counter)]) >> SPAN_BITS:
+                    blocks = self.space.batches(*_bounds(origin, counter - 1, spans.last_of(counter)))
+                    middle, moved = split_at(counter, [_DOT.unpack(dot)[1] for dots, _ in blocks for dot in dots], size)
+                    changed[start] -= len(moved)
+                    changed.put(middle, len(moved))
+            for sign, counters in ((1, more), (-1, fewer)):
+                for counter, size in changed.groups(counters):
+                    changed[changed.start_of(counter)] += sign * size
+            counts.update(((origin, start), count) for start, count in changed.items())
+        return counts
+
+    def _set_counts(self, counts: Iterable[tuple[Span, int]]) -> None:
+        for (origin, start), count in counts:
+            spans = self.counts.setdefault(origin, CounterRanges())
+            if count:
+                spans.put(start, count)
+            else:
+                spans.remove(start)
+            if not spans:
+                del self.counts[origin]
 
     def blocks(self, ranges: Sequence[CounterRange]) -> Iterator[tuple[int, Block]]:
         """Return the present dots in some ranges, as (origin, block)."""
@@ -91,13 +129,14 @@ class DotSpace(Mapping[Key, Dot]):
     def count_after(self, known: Mapping[int, int]) -> int:
         """Count the dots of the given origins that follow their counters."""
         total = 0
-        for (origin, number), count in self.counts.items():
-            first, last = number << SPAN_BITS, ((number + 1) << SPAN_BITS) - 1
-            counter = known.get(origin, last)
-            if counter < max(first, 1):
-                total += count
-            elif counter < last:
-                total += sum(len(keys) for keys, _ in self.space.batches(*_bounds(origin, counter, last)))
+        for origin in known.keys() & self.counts.keys():
+            spans, counter = self.counts[origin], known[origin]
+            for start in spans.overlapping(counter + 1, LAST_COUNTER):
+                if counter < max(start, 1):
+                    total += spans[start]
+                else:
+                    rest = self.space.batches(*_bounds(origin, counter, spans.last_of(start)))
+                    total += sum(len(keys) for keys, _ in rest)
         return total
 
     def highest_row_id(self) -> int:
@@ -110,8 +149,12 @@ def _key(data: bytes) -> Any:
     return unpack(data, None, False)
 
 
-def _by_span(dots: Iterable[Dot]) -> Counter[Span]:
-    return Counter([(origin, counter >> SPAN_BITS) for origin, counter in dots])
+def _by_origin(dots: Iterable[Dot]) -> dict[int, list[int]]:
+    """Return the ascending counters of each origin."""
+    found = defaultdict(list)
+    for origin, counter in dots:
+        found[origin].append(counter)
+    return {origin: sorted(counters) for origin, counters in found.items()}
 
 
 def _bounds(origin: int, before: int, last: int) -> tuple[bytes, bytes]:

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, cast
 
 from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.mvcc.counter_ranges import CounterRanges
 from exdbsql.engine.mvcc.disk.dot_space import DotSpace
 from exdbsql.engine.mvcc.version_vectors import Block, Dot, DotRun, Dots, KeyDots
 from exdbsql.engine.mvcc.versions import Key
@@ -40,7 +41,7 @@ class DiskDots(Dots):
             self._space.write(gone, [None] * len(gone))
 
     def blocks_between(self, low: Mapping[int, int], high: Mapping[int, int]) -> Iterator[tuple[int, Block]]:
-        origins = sorted({origin for origin, _ in self._space.counts})
+        origins = sorted(self._space.counts)
         ranges = [(origin, low.get(origin, 0), high.get(origin, 0)) for origin in origins]
         return self._space.blocks([one for one in ranges if one[1] < one[2]])
 
@@ -54,7 +55,7 @@ class DiskDots(Dots):
     def saved_state(self) -> list[Any]:
         """Return what a checkpoint records in place of the dots."""
         vectors = [list(one.items()) for one in (self.vector, self.swept)]
-        return [self._space.space.number, list(self._space.counts.items()), *vectors]
+        return [self._space.space.number, self._space.spans(), *vectors]
 
 
 def open_dots(dots: Dots, disk: Disk, state: Sequence[Any]) -> None:
@@ -64,7 +65,7 @@ def open_dots(dots: Dots, disk: Disk, state: Sequence[Any]) -> None:
     dots.vector, dots.swept = dict(vector), dict(swept)
 
 
-def _adopt(dots: Dots, kind: type[Dots], by_key: Any, logs: dict[int, dict[int, Block]]) -> None:
+def _adopt(dots: Dots, kind: type[Dots], by_key: Any, logs: dict[int, CounterRanges[Block]]) -> None:
     dots.__class__, dots._by_key, dots.get, dots._logs, dots._shared = kind, by_key, by_key.get, logs, set()
 
 
@@ -85,7 +86,7 @@ class DotsMove:
 
     def begin_pass(self) -> None:
         """Capture the dots. Removals come first, because a changed key is in both an old and a new block."""
-        now = {(origin, number): block for origin, log in self._dots._logs.items() for number, block in log.items()}
+        now = {(origin, start): block for origin, log in self._dots._logs.items() for start, block in log.items()}
         self._dots._shared.update(map(id, now.values()))
         former = self._captured
         removed = [(block, now.get(at, {}), None) for at, block in former.items() if now.get(at) is not block]
