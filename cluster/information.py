@@ -109,15 +109,19 @@ class QuorumReport:
 
 @dataclass(frozen=True, slots=True)
 class ExchangeReport:
-    """What one scatter or gather moved.
+    """What one scatter or gather moved, or one eviction removed.
 
     Attributes:
         travelled: (table, from node, to node) -> rows and tombstones that travelled; without the zeros.
         taken: (table, from node, to node) -> how many of these were new at the receiver; without the zeros.
+        evicted: table -> rows that an eviction removed.
+        kept: table -> rows that match the condition of an eviction, but are not received yet or are in use.
     """
 
     travelled: dict[tuple[str, int, int], int] = field(default_factory=dict)
     taken: dict[tuple[str, int, int], int] = field(default_factory=dict)
+    evicted: dict[str, int] = field(default_factory=dict)
+    kept: dict[str, int] = field(default_factory=dict)
 
     @property
     def total(self) -> int:

@@ -5,12 +5,12 @@ The cluster treats commands and rows as opaque. :class:`StateMachine` applies th
 :class:`SequenceStore` lets the leader give out the values of sequences.
 """
 
-from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from exdbsql.cluster.core.spool import Spool
-from exdbsql.schema.base.shipment import Progress, ScratchMap, TableShipment
+from exdbsql.schema.base.shipment import Condition, Inventory, Progress, ScratchMap, TableShipment
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.model.difference import Sides
 
@@ -212,6 +212,37 @@ class ExchangeStore(Protocol):
         """Whether deleted rows of a table are remembered. Cheap."""
         ...
 
-    def forget_tombstones(self, table: str, members: Sequence[Vector]) -> Steps[int]:
-        """Forget the deleted rows that these vectors, of all members, cover; how many."""
+    def inventories(self, tables: Sequence[str]) -> Steps[dict[str, Inventory]]:
+        """What this node has of each table, as of the last step. Raises as `vectors`."""
+        ...
+
+    def sweep(
+        self, table: str, asked_at: Vector, members: Mapping[int, Inventory | None], neighbours: Collection[int]
+    ) -> Steps[None]:
+        """Forget the tombstones that no member needs.
+
+        Args:
+            table: its name.
+            asked_at: this node's vector before it asked.
+            members: the answer of every other member, or None.
+            neighbours: the members that this node keeps links with.
+        """
+        ...
+
+    @property
+    def is_durable(self) -> bool:
+        """Whether the rows survive a restart."""
+        ...
+
+    def sync_receipts(self, needs_disk: bool) -> None:
+        """Make the inventories durable before another node evicts rows. Raises an Error if that is impossible."""
+        ...
+
+    def plan_eviction(
+        self, conditions: Mapping[str, Condition | None]
+    ) -> Callable[[Mapping[int, Mapping[str, Inventory]]], Steps[tuple[dict[str, int], dict[str, int]]]]:
+        """Bind conditions to the present tables.
+
+        The result takes the inventories of the receivers, evicts, and counts the evicted and the kept rows by table.
+        """
         ...

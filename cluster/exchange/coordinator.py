@@ -20,8 +20,7 @@ A gather has one target, the requesting node, which decides locally. It queries 
 changes that neither it nor earlier sources had, so no row is shipped twice. It drops rows that another source has
 superseded, then prepares and applies the rest atomically. Conflicting rows from two sources abort the gather.
 
-Tombstones are kept until every member has seen them. While tombstones exist and all members are connected, a node
-periodically collects all vectors (:class:`Sweep`) and removes the tombstones that they all cover.
+An eviction (evict.py) and a sweep of tombstones (sweep.py) ask other nodes what they have, and change only this node.
 
 A durable target syncs prepared rows before it acknowledges them. After a crash it prepares them again and reads the
 verdict from the log; without one, it acts as if it had lost the origin. The number of retained verdicts is bounded
@@ -39,14 +38,18 @@ from functools import partial
 from typing import Any, ClassVar, Protocol
 
 from exdbsql.cluster.exchange import frames, tasks
-from exdbsql.cluster.exchange.operations import Done, Gather, Operation, Scatter, Sweep, count_unknown, prepare_complete
+from exdbsql.cluster.exchange.evict import Evict, check_receivers
+from exdbsql.cluster.exchange.gather import Gather
+from exdbsql.cluster.exchange.operations import Done, Operation, count_unknown, prepare_complete
 from exdbsql.cluster.exchange.peer_vectors import SURVEY, PeerVectors
 from exdbsql.cluster.exchange.replies import Replies
+from exdbsql.cluster.exchange.scatter import Scatter
+from exdbsql.cluster.exchange.sweep import Sweep
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
 from exdbsql.cluster.threads.waits import cancelled
 from exdbsql.cluster.transport.wire import Frame
-from exdbsql.schema.base.shipment import Phase, Progress
+from exdbsql.schema.base.shipment import Condition, Phase, Progress
 from exdbsql.schema.base.steps import BLOCKED, Steps
 from exdbsql.schema.errors import (
     ClusterError,
@@ -90,6 +93,10 @@ class ExchangeHost(Protocol):
 
     def members(self) -> frozenset[int]:
         """All members of the cluster, this node included; empty where there is none."""
+        ...
+
+    def neighbours(self) -> frozenset[int]:
+        """The other members that this node keeps links with, connected or not."""
         ...
 
     def waits_for(self) -> str:
@@ -171,9 +178,19 @@ class ExchangeCoordinator:
         """Begin to pull; `done` gets the report or the error, once."""
         self._begin(Gather, tables, nodes, done, keep, filters)
 
+    def evict(self, conditions: Mapping[str, Condition | None], nodes: Sequence[int], done: Done) -> None:
+        """Begin to remove the matching rows that all `nodes` have; `done` gets the report or the error, once."""
+        try:
+            check_receivers(self.node_id, nodes)
+            self._others(nodes, "nothing was evicted")
+        except Error as error:
+            done(error)
+        else:
+            self._begin(partial(Evict, conditions), list(conditions), nodes, done)
+
     def _begin(
         self,
-        kind: type[Operation],
+        kind: Callable[..., Operation],
         tables: Sequence[str] | None,
         nodes: Sequence[int] | None,
         done: Done,
@@ -225,14 +242,15 @@ class ExchangeCoordinator:
         return None in self.tasks
 
     def sweep(self) -> None:
-        """Forget deleted rows that all members know of, if there are any and all members are connected."""
-        others = sorted(self._host.members() - {self.node_id})
+        """Forget the tombstones that no member needs, if there are any."""
         tables = [table for table in self._store.distributed_tables() if self._store.has_tombstones(table)]
         sweeping = any(isinstance(operation, Sweep) for operation in self._own.values())
-        if tables and not sweeping and self._host.members() and set(others) <= set(self._host.connected()):
-            self._begin(Sweep, tables, others, lambda result: None)
+        if tables and not sweeping and (members := self._host.members()):
+            self._begin(Sweep, tables, sorted(members.intersection(self._host.connected())), lambda result: None)
 
-    def _others(self, nodes: Sequence[int] | None) -> list[int]:
+    def _others(
+        self, nodes: Sequence[int] | None, outcome: str = "nothing was shipped to or from any node"
+    ) -> list[int]:
         connected = self._host.connected()
         if nodes is None:
             return connected
@@ -242,7 +260,7 @@ class ExchangeCoordinator:
             members = self._host.members()
             unknown = bool(members) and not members.issuperset(missing)
             raise ClusterError(
-                f"node {_listed(missing)} cannot be reached, so nothing was shipped to or from any node",
+                f"node {_listed(missing)} cannot be reached, so {outcome}",
                 hint=f"The members are {_listed(sorted(members))}."
                 if unknown
                 else "Name only connected nodes, or wait until all nodes are connected.",
@@ -403,6 +421,9 @@ class ExchangeCoordinator:
             self.peers.send(sender, name)
             return
         tables = frames.tables_from_wire(fields[0])
+        if list(fields[1:]) == [True]:
+            self._serve(sender, name, self._send_inventories(sender, name, tables))
+            return
         try:
             vectors = self._store.vectors(tables)
         except Error as error:
@@ -412,6 +433,24 @@ class ExchangeCoordinator:
         if len(self._told) > MANY:  # most come to nothing: their origin has no more than this node
             del self._told[next(iter(self._told))]
         self._answers.send(sender, name, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors)))
+
+    def _send_inventories(self, origin: int, name: str, tables: Sequence[str]) -> Steps[None]:
+        present = self._store.distributed_tables()
+        inventories = yield from self._store.inventories([table for table in tables if table in present])
+        self._answers.send(origin, name, frames.inventories_frame(name, inventories))
+
+    def _confirm(self, sender: int, name: str, fields: Sequence[Any]) -> None:
+        self._serve(
+            sender, name, self._send_receipts(sender, name, frames.tables_from_wire(fields[0]), bool(fields[1]))
+        )
+
+    def _send_receipts(self, origin: int, name: str, tables: Sequence[str], needs_disk: bool) -> Steps[None]:
+        inventories = yield from self._store.inventories(tables)
+        for operation in self._own.values():
+            if isinstance(operation, Evict):
+                operation.refuse_receipts(tables)
+        self._store.sync_receipts(needs_disk)
+        self._answers.send(origin, name, frames.inventories_frame(name, inventories))
 
     def _ship(self, sender: int, name: str, fields: Sequence[Any]) -> None:
         wanted = frames.vectors_from_wire(fields[0])
@@ -518,6 +557,7 @@ class ExchangeCoordinator:
 
     _TO_PARTICIPANT: ClassVar = {
         frames.ASK_VECTORS: _give_vectors,
+        frames.CONFIRM: _confirm,
         frames.WANT: _ship,
         frames.SHIPMENT: _take_shipment,
         frames.SHIPPED: _prepare,

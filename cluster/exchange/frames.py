@@ -6,8 +6,9 @@ rows, followed by SHIPPED. Rows use the schema's codec, which supports every SQL
 ============ ======= ===========================================================================================
 step         from    after the operation
 ============ ======= ===========================================================================================
-ASK_VECTORS  origin  tables
-VECTORS      target  {table: vector}
+ASK_VECTORS  origin  tables; true if it wants inventories (sweep)
+CONFIRM      origin  tables, whether the origin is durable: sync and send inventories (eviction)
+VECTORS      target  {table: vector}; for inventories also {table: [form, vector of absent dots]}
 WANT         origin  {table: vector}: ship me what these do not cover (gather); {table: row filter}, if any
 SHIPMENT     source  table, the source's vector, packed changes, whether more of this table follows, the table's form there
 SHIPPED      source  everything was sent; to the target of a scatter it says "prepare", and which side to keep (or nil)
@@ -38,7 +39,16 @@ from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema import errors
 from exdbsql.schema.base.gc_untracking import untrack_nested
 from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import EXCLUDED, ChangeColumns, Phase, Progress, ScratchMap, TableShipment, columns_of
+from exdbsql.schema.base.shipment import (
+    EXCLUDED,
+    ChangeColumns,
+    Inventory,
+    Phase,
+    Progress,
+    ScratchMap,
+    TableShipment,
+    columns_of,
+)
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack_rows, unpack_rows
@@ -54,6 +64,7 @@ CANCEL: Final = 8
 FINISHED: Final = 9
 LOST: Final = 10
 PROGRESS: Final = 11
+CONFIRM: Final = 12
 
 _ERRORS: Final = {
     cls.__name__: cls
@@ -143,6 +154,24 @@ def vectors_to_wire(vectors: Mapping[str, Mapping[int, int]]) -> list[list[Any]]
 def vectors_from_wire(wire: object) -> dict[str, Knowledge]:
     """Vectors by table from a list. Raises ProtocolError."""
     return {text(table): vector_from_wire(vector) for table, vector in _pairs(wire)}
+
+
+def inventories_frame(operation: str, inventories: Mapping[str, Inventory]) -> Frame:
+    """A VECTORS frame with the inventories of some tables."""
+    vectors = vectors_to_wire({table: one.knowledge for table, one in inventories.items()})
+    details = [[table, [one.form, vector_to_wire(one.absent)]] for table, one in inventories.items()]
+    return frame(VECTORS, operation, vectors, details)
+
+
+def inventories_from_wire(fields: Sequence[Any]) -> dict[str, Inventory]:
+    """Inverse of `inventories_frame`. The field after the vectors is optional. Raises ProtocolError."""
+    found = {table: Inventory(knowledge, None, {}) for table, knowledge in vectors_from_wire(fields[0]).items()}
+    for table, details in _pairs(fields[1] if len(fields) > 1 else []):
+        ((form, absent),) = _pairs([details])
+        if text(table) not in found:
+            raise ProtocolError("an inventory has no version vector")
+        found[table] = Inventory(found[table].knowledge, text(form), vector_from_wire(absent).bound)
+    return found
 
 
 def filters_to_wire(filters: Mapping[str, str]) -> list[Any]:

@@ -210,6 +210,13 @@ class LockTable:
                 return False
         return True
 
+    def free_keys(self, space: Space, keys: Sequence[Hashable]) -> list[Hashable]:
+        """The keys on which nobody holds a lock."""
+        free = list(keys)
+        for held in self._held.get(space, {}).values():
+            free = [] if ALL in held else [key for key in free if key not in held]
+        return free
+
     def _is_busy(self, request: LockRequest) -> bool:
         """Whether a blocked request is refused. One that must not wait still awaits the reports of the nodes."""
         if request.waits:

@@ -120,6 +120,10 @@ class Dots:
         """Return the result of `get` for each key."""
         return list(map(self.get, keys))
 
+    def oldest(self) -> dict[int, int]:
+        """Return the lowest counter of each origin that has a row or tombstone."""
+        return {origin: min(log[min(log)]) for origin, log in self._logs.items()}
+
     def highest_row_id(self) -> int:
         """Return the highest integer key of a table without a primary key, or 0."""
         return max((key for key in self._by_key if type(key) is int), default=0)

@@ -10,8 +10,8 @@ record commits it. That record is written before the first row is installed, so 
 `Exchange` implements the cluster's ``ExchangeStore`` structurally, without importing it.
 """
 
-from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, nullcontext, suppress
 from dataclasses import replace
 from functools import partial
 from itertools import chain, groupby, starmap
@@ -23,7 +23,9 @@ from exdbsql.engine.log.redo import shipped_record, staged_record, take_in
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
-from exdbsql.engine.replication import shipments
+from exdbsql.engine.replication import shipments, tombstones
+from exdbsql.engine.replication.clearances import Clearances
+from exdbsql.engine.replication.eviction import Counts, Eviction, LockFreeRows, Receipts
 from exdbsql.engine.replication.exchange_checks import check_constraints, reserve_replaced
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.installation import Installation
@@ -34,7 +36,7 @@ from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn.commits import release, reserve
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.preemption import give_way
-from exdbsql.schema.base.shipment import Phase, Progress, RowFilter, TableShipment
+from exdbsql.schema.base.shipment import Condition, Inventory, Phase, Progress, RowFilter, TableShipment
 from exdbsql.schema.base.steps import BLOCKED, BYTES_PER_ROW, Steps, run_steps
 from exdbsql.schema.errors import IntegrityError, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
@@ -61,18 +63,21 @@ class Exchange:
         has_logged_pieces: whether this log has had records of a large exchange since it was opened.
         pause: lets the caller's thread or fiber wait briefly, while another one runs steps.
         compile_filter: compiles the text of a row filter for a table. The query layer sets it.
+        lock_free_rows: locks those of some rows that no session has locked. The session layer sets it.
     """
 
     def __init__(self, database: "EngineState") -> None:
         self.staged: dict[str, PreparedExchange] = {}
         self.pause: Callable[[], None] = lambda: None
         self.compile_filter: Callable[[TableStore, str], RowFilter] = _no_compiler
+        self.lock_free_rows: LockFreeRows = lambda space, keys: nullcontext(keys)
         self.has_logged_pieces = False
         self._database = database
         self._pending: dict[str, PreparedExchange] = {}
         self._installation: Installation | None = None
         self._garbage: list[Garbage] = []
         self._checkpoints = 0
+        self._clearances: dict[int, Clearances] = {}
 
     def distributed_tables(self) -> dict[str, int]:
         """The ids of all DISTRIBUTED tables by name, in order of creation."""
@@ -438,6 +443,47 @@ class Exchange:
             self._drop(operation)
         self._database.prune()
 
+    # Eviction and tombstones
+
+    @property
+    def is_logging(self) -> bool:
+        """Whether a sync of the log makes the present rows durable."""
+        return self._database.redo is not None
+
+    def inventories(self, tables: Sequence[str]) -> Steps[dict[str, Inventory]]:
+        """What this node has of each table. Raises as `vectors`."""
+        while self.is_installing:
+            yield BLOCKED
+        with self._database.commit_lock:
+            return {name: tombstones.inventory_of(self._database, *self._dots(name)) for name in tables}
+
+    def plan_eviction(self, conditions: Mapping[str, Condition | None]) -> Callable[[Receipts], Steps[Counts]]:
+        """Bind conditions to the present tables, and return the function that evicts. Raises as `vectors`."""
+        with self._database.commit_lock:
+            eviction = Eviction(self._database, [(*self._dots(name), one) for name, one in conditions.items()])
+
+        def evict(receipts: Receipts) -> Steps[Counts]:
+            with closing(eviction.run(receipts)) as steps:
+                counts = yield from self._locked(steps, eviction.check_tables)
+            self._database.prune()
+            return counts
+
+        return evict
+
+    def sweep(
+        self,
+        table: str,
+        asked_at: Mapping[int, int],
+        members: Mapping[int, Inventory | None],
+        neighbours: Collection[int],
+    ) -> Steps[None]:
+        """Forget the tombstones that no member needs. See ``ExchangeStore.sweep``."""
+        database, (store, dots) = self._database, self._dots(table)
+        self._clearances = {one: kept for one, kept in self._clearances.items() if one in database.tables_by_id}
+        clearances = self._clearances.setdefault(store.definition.id, Clearances())
+        steps = tombstones.sweep(database, store, clearances, Knowledge.of(asked_at).bound, members, neighbours)
+        return self._locked(steps, partial(tombstones.check_unaltered, store, dots))
+
     def tombstones(self, table: str) -> int:
         """How many deleted rows of a table are remembered. Cheap."""
         store, dots = self._dots(table)
@@ -453,22 +499,9 @@ class Exchange:
         Raises:
             ProgrammingError: as `vectors`.
         """
-        return self._locked(self._forget_tombstones(table, members))
-
-    def _forget_tombstones(self, table: str, members: Iterable[Mapping[int, int]]) -> Steps[int]:
         store, dots = self._dots(table)
-        known = dict(dots.vector)
-        for vector in members:
-            known = {origin: min(counter, vector.get(origin, 0)) for origin, counter in known.items()}
-        if self._database.redo is not None:
-            self._database.redo.tombstones(store, known)
-        total = 0
-        for cost, count in dots.forget_tombstones(store, known):
-            total += count
-            yield cost
-            if store.dropped or store.distributed is not dots:
-                break
-        return total
+        steps = tombstones.forget(self._database, store, members)
+        return self._locked(steps, partial(tombstones.check_unaltered, store, dots))
 
     def _dots(self, name: str) -> tuple[TableStore, Dots]:
         store = self._database.table(name)

@@ -76,6 +76,7 @@ class Database:
             engine, CacheBudget(engine.memory_limit), path=SearchPath(default_database=name)
         )
         self.locks = LockManager(replication)
+        engine.exchange.lock_free_rows = self.locks.local.lock_free_rows
         self.broker = NotificationBroker() if replication is None else replication.log.broker
         self.statistics = Statistics()
         self.watch = Watchdog()

@@ -10,10 +10,12 @@ from typing import Final, TypeVar, cast
 from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads import fibers
 from exdbsql.engine.replication.distributed import Exchange, Shipped
+from exdbsql.engine.replication.eviction import Counts, Receipts
 from exdbsql.schema.base.preemption import blocking
-from exdbsql.schema.base.shipment import TableShipment
+from exdbsql.schema.base.shipment import Condition, TableShipment
 from exdbsql.schema.base.steps import Steps
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import ClusterError, OperationalError
+from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 
 T = TypeVar("T")
 
@@ -36,7 +38,9 @@ class ClusterExchangeStore:
         exchange.pause = _pause
         self.vectors = exchange.vectors
         self.distributed_tables = exchange.distributed_tables
-        self.forget_tombstones = exchange.forget_tombstones
+        self.inventories = exchange.inventories
+        self.sweep = exchange.sweep
+        self.is_durable = sync is not None
         self.count_unknown_to = exchange.count_unknown_to
         self.map_on_disk = exchange.map_on_disk
         self.progress = exchange.progress
@@ -82,6 +86,31 @@ class ClusterExchangeStore:
     def prepare(self, operation: str, shipped: Shipped, keep: str | None) -> Steps[list[dict[str, int]]]:
         """Validate incoming rows and reserve their keys until the outcome is known."""
         return self._exchange.prepare(operation, shipped, keep)
+
+    def sync_receipts(self, needs_disk: bool) -> None:
+        """Make all received rows durable, because another node will evict them."""
+        if self._sync is not None:
+            if not self._exchange.is_logging:
+                raise ClusterError("the rows are not on disk yet, so nothing was evicted", retryable=True)
+            self._sync()
+        elif needs_disk:
+            raise OperationalError(
+                "an in-memory node cannot confirm the rows of a durable node",
+                sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
+                hint="Name only durable nodes in RECEIVED BY.",
+            )
+
+    def plan_eviction(self, conditions: Mapping[str, Condition | None]) -> Callable[[Receipts], Steps[Counts]]:
+        """Bind conditions to their tables. The requester is answered only once the eviction is durable."""
+        evict, sync = self._exchange.plan_eviction(conditions), self._sync or (lambda: None)
+
+        def evict_durably(receipts: Receipts) -> Steps[Counts]:
+            with closing(evict(receipts)) as steps:
+                counts = yield from _syncing(steps, sync)
+            sync()
+            return counts
+
+        return evict_durably
 
     def has_tombstones(self, table: str) -> bool:
         """Whether deleted rows of a table are remembered."""

@@ -91,6 +91,13 @@ class Knowledge(Mapping[int, int]):
         """Return the dots that a shipment with this filter can omit."""
         return self.received if row_filter is None else self.received | self.filtered.get(row_filter, DotSet())
 
+    def filled_since(self, earlier: "Knowledge") -> DotSet:
+        """Return the dots in the gaps of `earlier` that have been received since, with or without a filter."""
+        filled = DotSet()
+        for text in (None, *self.filtered) if earlier.gaps else ():
+            filled |= (self.under(text) - earlier.under(text)) & earlier.gaps
+        return filled
+
     def passed_on(self, row_filter: str | None, dots: DotSet | None = None) -> "Knowledge":
         """Return what a receiver gains from a shipment of this node: `dots`, or by default all that are held."""
         everything, dots = DotSet.up_to(self.bound), self.held if dots is None else dots

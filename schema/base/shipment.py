@@ -10,6 +10,9 @@ from exdbsql.schema.base.knowledge import Knowledge
 Change: TypeAlias = tuple[Any, Any, int, int]
 """(key, row or None for a tombstone, origin, counter). The last two are the dot."""
 
+Condition: TypeAlias = Callable[[Any], bool]
+"""Whether a row is to be evicted."""
+
 EXCLUDED: Final = False
 """Takes the place of a changed row that a filter rejects. The receiver may hold an earlier version that passed."""
 
@@ -70,6 +73,19 @@ class TableShipment:
     def gain(self) -> Knowledge:
         """What the receiver of all pieces adds to its knowledge."""
         return Knowledge.of(self.vector).passed_on(self.row_filter)
+
+
+class Inventory(NamedTuple):
+    """What a node has of one table.
+
+    Attributes:
+        form: as in `TableShipment`, or None if the node has not told it.
+        absent: the node has no row or tombstone that this vector covers.
+    """
+
+    knowledge: Knowledge
+    form: str | None
+    absent: Mapping[int, int]
 
 
 class ScratchMap(Protocol):

@@ -5,7 +5,8 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgpack
 
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.base.shipment import Change, TableShipment
+from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.base.shipment import Change, Inventory, TableShipment
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError
 from exdbsql.schema.model.difference import Sides
 
@@ -206,7 +207,12 @@ class ModelStore:
         return any(row is None for row, _ in self.rows[table].values())
 
     @in_one_step
-    def forget_tombstones(self, table: str, members: Sequence[Mapping[int, int]]) -> int:
+    def inventories(self, tables: Sequence[str]) -> dict[str, Inventory]:
+        return {table: Inventory(Knowledge(vector), "", {}) for table, vector in self.vectors(tables).items()}
+
+    @in_one_step
+    def sweep(self, table: str, asked_at, answers: Mapping[int, Inventory | None], neighbours) -> None:
+        members = [{} if one is None else one.knowledge for one in answers.values()]
         gone = [
             key
             for key, (row, dot) in self.rows[table].items()
@@ -214,7 +220,6 @@ class ModelStore:
         ]
         for key in gone:
             del self.rows[table][key]
-        return len(gone)
 
 
 def _maximum(one: Mapping[int, int], other: Mapping[int, int]) -> dict[int, int]:

@@ -139,6 +139,11 @@ class DotSpace(Mapping[Key, Dot]):
                     total += sum(len(keys) for keys, _ in rest)
         return total
 
+    def oldest(self) -> dict[int, int]:
+        """Return the lowest counter of each origin."""
+        origins = {origin for origin, _ in self.counts}
+        return dict(_DOT.unpack(self.space.read(_DOT.pack(origin, 0), count=1)[0][0]) for origin in origins)
+
     def highest_row_id(self) -> int:
         """Return the highest key that is a hidden row id, or 0."""
         dots = self.space.read(encode_key(0), None, True, 1)[1]

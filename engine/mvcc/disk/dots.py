@@ -49,6 +49,9 @@ class DiskDots(Dots):
         known = {origin: counter for origin, last in self.vector.items() if (counter := vector.get(origin, 0)) < last}
         return self._space.count_after(known)
 
+    def oldest(self) -> dict[int, int]:
+        return self._space.oldest()
+
     def highest_row_id(self) -> int:
         return self._space.highest_row_id()
 

@@ -1,6 +1,7 @@
 """The locks of a database: a lock table in this process and, in a cluster, the leader's."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Hashable, Iterator, Sequence
+from contextlib import contextmanager
 from itertools import count
 from math import inf
 from time import monotonic
@@ -11,11 +12,13 @@ from exdbsql.cluster.locks.table import WAITING, LockInfo, LockRequest, LockTabl
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema.base.lock_modes import RELATIONS, STRONG
+from exdbsql.schema.base.lock_modes import COMMIT_REPLACE, RELATIONS, STRONG
 from exdbsql.schema.base.locks import new_lock
 
 _WAITING_SESSIONS: Final = ("waiting sessions",)
 """A guard that makes all optimistic commits of a standalone database take locks."""
+
+_NO_SESSION: Final[Owner] = (0, 0)
 
 
 class Locks(Protocol):
@@ -84,6 +87,17 @@ class LocalLocks:
             self._table.release(owner, session_ends)
             if self._has_strong_locks:
                 self._end_contests()
+
+    @contextmanager
+    def lock_free_rows(self, space: Space, keys: Sequence[Hashable]) -> Iterator[Sequence[Hashable]]:
+        """Lock the rows that no session has locked, for one step of an eviction. Yield their keys."""
+        try:
+            with self.mutex:
+                free = [] if space[1] in self._table.strong_tables() else self._table.free_keys(space, keys)
+                self._table.grant(LockRequest(_NO_SESSION, space, free, COMMIT_REPLACE))
+            yield free
+        finally:
+            self.release(_NO_SESSION)
 
     def _end_contests(self) -> None:
         tables = self._table.strong_tables()

@@ -46,6 +46,9 @@ class Line:
     def connected(self) -> list[int]:
         return [n for n in self.net.coordinators if n != self.node_id and self.net.linked(self.node_id, n)]
 
+    def neighbours(self) -> frozenset[int]:
+        return self.members() - {self.node_id}
+
     def members(self) -> frozenset[int]:
         return frozenset(self.net.coordinators)
 

@@ -39,6 +39,9 @@ class DeadEnd:
     def connected(self) -> list[int]:
         return [1, 2]
 
+    def neighbours(self) -> frozenset[int]:
+        return self.members() - {0}
+
     def members(self) -> frozenset[int]:
         return frozenset((0, 1, 2))
 

@@ -2,8 +2,8 @@
 
 from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.coordinator import TIMEOUT_CHECKS, ExchangeCoordinator
-from exdbsql.cluster.exchange.operations import Scatter
 from exdbsql.cluster.exchange.replies import Replies
+from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.cluster.transport.wire import Frame
 
 

@@ -35,9 +35,8 @@ class CheckedStore(ClusterExchangeStore):
         self._engine = engine
         self._ledger = ledger
         self._finished = finished
-        self._forget = engine.exchange.forget_tombstones
         self.finish = self._checked_finish
-        self.forget_tombstones = self._checked_forget
+        self.sweep = self._checked_sweep
         self._open: dict[str, list[tuple[Any, int, Any]]] = {}
         """What was prepared: the dots of a table, its number, and the key of a row."""
         self._incoming: dict[str, dict[Place, frozenset[Dot]]] = {}
@@ -87,7 +86,6 @@ class CheckedStore(ClusterExchangeStore):
             del self._open[operation]
             self._finished(operation, commit)
 
-    def _checked_forget(self, table: str, members: Any) -> Steps[int]:
-        forgotten = yield from self._forget(table, members)
+    def _checked_sweep(self, *arguments: Any) -> Steps[None]:
+        yield from self._exchange.sweep(*arguments)
         self._ledger.check(self._node, self._engine)
-        return forgotten

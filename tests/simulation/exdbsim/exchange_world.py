@@ -71,6 +71,9 @@ class SimLine:
     def connected(self) -> list[int]:
         return sorted(o for one, o in self._world.linked if one == self._node.id and o in self._world.coordinators)
 
+    def neighbours(self) -> frozenset[int]:
+        return self.members() - {self._node.id}
+
     def members(self) -> frozenset[int]:
         return self._node.replica.core.configuration.ids()
 

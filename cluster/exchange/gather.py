@@ -1,0 +1,144 @@
+"""The origin of a gather. coordinator.py describes the protocol."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from itertools import repeat
+from typing import Any
+
+from exdbsql.cluster.exchange import frames
+from exdbsql.cluster.exchange.operations import Operation, prepare_complete
+from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap, TableShipment
+from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.errors import Error, ProtocolError
+
+
+class Gather(Operation):
+    """Pull from several sources, one after the other; the verdict is this node's own."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._left = list(self.nodes)
+        self._reader = frames.ShipmentReader(self._store.map_on_disk)
+        self._shipped: list[tuple[int, frames.ShipmentReader]] = []
+        self._announced = 0  # the rows that the current source will send, if they are many
+        self._prepared = self._committed = False
+
+    def start(self) -> None:
+        self._ask_next()
+
+    def _ask_next(self) -> None:
+        """Ask the next source for what neither this node nor the earlier sources cover."""
+        covered = {table: Knowledge.of(vector) for table, vector in self._vectors.items()}
+        for _, reader in self._shipped:
+            for table, theirs in reader.vectors.items():
+                covered[table] |= theirs.passed_on(self._filters.get(table))
+        self._reader, self._announced = frames.ShipmentReader(self._store.map_on_disk), 0
+        self._send(self._left[0], frames.WANT, frames.vectors_to_wire(covered), *frames.filters_to_wire(self._filters))
+
+    def progress(self) -> Progress:
+        if self._left:
+            return Progress(Phase.TRANSFERRING, self._reader.count, self._announced)
+        found = self._store.progress(self.name) or Progress(Phase.APPLYING if self._committed else Phase.MERGING)
+        return found._replace(total=found.total or sum(reader.count for _, reader in self._shipped))
+
+    def received(self, sender: int, step: int, fields: Sequence[Any]) -> None:
+        if not self._left or sender != self._left[0]:
+            raise ProtocolError(f"unexpected exchange step {step}")
+        if step == frames.SHIPMENT:
+            self._reader.take(fields)
+        elif step == frames.PROGRESS:
+            self._announced = frames.progress_from_wire(fields).total
+        elif step == frames.FAILED and fields:
+            raise frames.error_from_wire(fields[0], sender)
+        elif step == frames.SHIPPED:
+            self._take(sender)
+        else:
+            raise ProtocolError(f"unexpected exchange step {step}")
+
+    def _take(self, source: int) -> None:
+        if not self._reader.vectors.keys() <= self._vectors.keys():
+            raise ProtocolError("a node shipped a table that was not asked for")
+        self._shipped.append((source, self._reader))
+        self._left.pop(0)
+        if self._left:
+            self._ask_next()
+        else:
+            self._run(self._prepare())
+
+    def _prepare(self) -> Steps[None]:
+        """Prepare the rows of all sources as one operation, so that they become visible together."""
+        later = yield from self._later_changes()
+        shipped = [(source, self._pieces(place, later)) for place, (source, _) in enumerate(self._shipped)]
+        self._prepared = True
+        taken = yield from prepare_complete(self._store, self.name, self._vectors, shipped, self._keep)
+        for (source, _), counts in zip(shipped, taken, strict=True):
+            self._report.taken.update({(table, source, self.node_id): n for table, n in counts.items() if n})
+        self._committed = True
+        self._run(self._commit(), is_cancellable=False)
+
+    def _later_changes(self) -> Steps[dict[tuple[int, str], ScratchMap]]:
+        """By place of the source and table, the keys of each shipment that may supersede rows of an earlier one."""
+        found: dict[tuple[int, str], ScratchMap] = {}
+        for place, (_, reader) in enumerate(self._shipped):
+            for table, vector in reader.vectors.items():
+                new = vector.held - Knowledge.of(self._vectors[table]).under(self._filters.get(table))
+                bounds = (earlier.vectors.get(table, Knowledge()).bound for _, earlier in self._shipped[:place])
+                if any(new & DotSet.up_to(bound) for bound in bounds):
+                    on_disk = self._store.map_on_disk(table, reader.cost)
+                    found[place, table] = {} if on_disk is None else on_disk
+                    for changes in reader.peek(table):
+                        found[place, table].update(zip(changes.keys, repeat(None)))
+                        yield len(changes)
+        return found
+
+    def _pieces(self, place: int, later: Mapping[tuple[int, str], ScratchMap]) -> Iterator[TableShipment]:
+        """One source's pieces, without the rows that a later source has seen and changed since.
+
+        The later source was not asked for what the earlier ones cover, so the other direction does not occur.
+        """
+        source, reader = self._shipped[place]
+        for piece in reader.shipments():
+            self._count_travelled(piece, source, self.node_id)
+            changes = piece.changes
+            for (other, table), keys in later.items():
+                if other > place and table == piece.table and keys:
+                    seen = self._shipped[other][1].vectors[table].held
+                    changes = [one for one in changes if one[0] not in keys or (one[2], one[3]) not in seen]
+            yield replace(piece, changes=changes)
+
+    def _commit(self) -> Steps[None]:
+        try:
+            yield from self._store.finish(self.name, True)
+        finally:
+            self._prepared = self._committed = False
+        self.finish(self._report)
+
+    def lost(self, node_id: int) -> None:
+        if self._left:
+            super().lost(node_id)
+
+    def give_up(self) -> None:
+        if self._left:
+            super().give_up()
+
+    def stop(self) -> None:
+        if not self._committed:
+            self._discard()
+            super().stop()
+
+    def fail(self, error: Error) -> None:
+        if not (self.ended or self._committed):
+            self._discard()
+            self.finish(error)
+
+    def _discard(self) -> None:
+        self._tasks.cancel(self.name)
+        for reader in (self._reader, *dict(self._shipped).values()):
+            self._tasks.start(reader.discard())
+        if self._prepared:
+            self._prepared = False
+            self._tasks.start(self._store.finish(self.name, False))
+        elif self._left and self._announced:
+            self._host.send_bulk(self._left[0], frames.frame(frames.CANCEL, self.name))

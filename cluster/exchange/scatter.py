@@ -1,0 +1,183 @@
+"""The origin of a scatter. coordinator.py describes the protocol."""
+
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from typing import Any
+
+from exdbsql.cluster.exchange import frames, tasks
+from exdbsql.cluster.exchange.operations import Operation, changes_behind, count_unknown
+from exdbsql.cluster.state_machine import Vector
+from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.base.shipment import Phase, Progress, TableShipment
+from exdbsql.schema.base.steps import BLOCKED, Steps
+from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, ProtocolError
+
+
+class Scatter(Operation):
+    """Push to several targets; the verdict is the log's."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self._waiting: dict[int, dict[str, Vector]] = {}  # targets whose stream has not begun, with their vectors
+        self._streams = 0
+        self._progress: dict[int, Progress] = {}
+        self._asked = set(self.nodes)  # vectors not told yet
+        self._unprepared: set[int] = set()
+        self._targets: set[int] = set()  # what was shipped to, and has not told that it finished
+        self._deciding = False
+        self._committed = False
+
+    def start(self) -> None:
+        for node in self.nodes:
+            self._send(node, frames.ASK_VECTORS, list(self._vectors))
+
+    def received(self, sender: int, step: int, fields: Sequence[Any]) -> None:
+        if step == frames.VECTORS and sender in self._asked and fields:
+            self._asked.discard(sender)
+            self._ship(sender, frames.vectors_from_wire(fields[0]))
+        elif step == frames.PREPARED and sender in self._unprepared and fields:
+            self._unprepared.discard(sender)
+            self._progress[sender] = Progress(Phase.APPLYING, 0, self._progress[sender].total)
+            for table, count in frames.counts_from_wire(fields[0]).items():
+                if count:
+                    self._report.taken[table, self.node_id, sender] = count
+        elif step == frames.PROGRESS and sender in self._progress:
+            reported = frames.progress_from_wire(fields)
+            self._progress[sender] = reported._replace(total=reported.total or self._progress[sender].total)
+        elif step == frames.FAILED and not self._deciding and sender in self.nodes and fields:
+            raise frames.error_from_wire(fields[0], sender)
+        elif step == frames.FINISHED and self._deciding:
+            self._targets.discard(sender)
+        elif step == frames.FINISHED and sender in self._targets and fields == [False]:  # it had waited too long
+            self.verdict(False)
+        else:
+            raise ProtocolError(f"unexpected exchange step {step}")
+        self._go_on()
+
+    def progress(self) -> Progress:
+        """The progress of the slowest target."""
+        return min((self._progress[target] for target in list(self._targets)), default=super().progress())
+
+    def _ship(self, target: int, known: Mapping[str, Vector]) -> None:
+        """Begin to send. A large shipment waits for all vectors, so that targets which lack the same can share it."""
+        own = self._store.vectors(list(self._vectors))
+        self._waiting[target] = {table: known.get(table, {}) for table in own}
+        if self._asked and sum(changes_behind(known.get(table, {}), own[table]) for table in own) > tasks.TURN_ROWS:
+            return
+        lacks = {
+            node: {table: _common(vectors[table], own[table]) for table in own}
+            for node, vectors in self._waiting.items()
+        }
+        while self._waiting and not self.ended:
+            wanted = lacks[next(iter(self._waiting))]
+            group = [node for node in self._waiting if lacks[node] == wanted]
+            for node in group:
+                del self._waiting[node]
+            self._streams += 1
+            self._run(self._stream(group, wanted))
+
+    def _stream(self, group: list[int], known: Mapping[str, Vector]) -> Steps[None]:
+        sent, total = 0, count_unknown(self._store, known, self._filters)
+        with closing(self._store.read_changes(known, self._filters)) as pieces:
+            for piece in pieces:
+                if piece is None:
+                    yield BLOCKED
+                elif piece.changes or _adds_knowledge(piece, known[piece.table]):
+                    frame, cost = frames.shipment_frame(self.name, piece)
+                    sent += frames.rows_in(piece)
+                    for target in group:
+                        self._progress[target] = Progress(Phase.TRANSFERRING, sent, max(sent, total))
+                        self._targets.add(target)
+                        self._count_travelled(piece, self.node_id, target)
+                        self._send(target, frames.SHIPMENT, *frame[3:])
+                    yield cost
+                    while piece.more and any(self._host.is_congested(target, self.name) for target in group):
+                        yield BLOCKED
+        for target in group:
+            if target in self._targets:
+                self._unprepared.add(target)
+                self._send(target, frames.SHIPPED, self._keep)
+        self._streams -= 1
+        self._go_on()
+
+    def _go_on(self) -> None:
+        if self._asked or self._waiting or self._streams or self._unprepared or self.ended:
+            return
+        if self._deciding:
+            if self._committed and not self._targets:
+                self.finish(self._report)
+        elif not self._targets:
+            self.finish(self._report)
+        else:
+            self._deciding = True
+            self._host.propose_verdict(self.name, True, self._decided)
+
+    def _decided(self, result: object) -> None:
+        if isinstance(result, bool):
+            self.verdict(result)
+        elif isinstance(result, CommitOutcomeUnknownError):  # the targets learn the verdict from the log
+            self.finish(result)
+        elif isinstance(result, Error):  # surely not in the log, and never will be
+            self._deciding = False
+            self.fail(result)
+
+    def verdict(self, commit: bool) -> None:
+        if not commit:
+            self._cancel()  # for targets that prepare only after the verdict
+            self.finish(
+                ClusterError(
+                    "no rows were applied: a node lost its connection to this node and aborted the operation",
+                    retryable=True,
+                )
+            )
+        else:
+            self._committed = True
+            self._go_on()
+
+    def give_up(self) -> None:
+        if not self._deciding:
+            super().give_up()
+        elif self._committed:  # the targets learn the verdict from the log
+            self.finish(self._report)
+
+    def stop(self) -> None:
+        if self._committed:  # likewise
+            self.finish(self._report)
+        elif self._deciding:
+            self.finish(
+                ClusterError(
+                    "this node stopped or left its cluster before it learned whether the shipped rows were applied",
+                    hint="Repeat the operation when the node is back. It ships only the missing rows.",
+                    retryable=True,
+                )
+            )
+        super().stop()
+
+    def lost(self, node_id: int) -> None:
+        if not self._deciding:
+            super().lost(node_id)
+            return
+        self._targets.discard(node_id)  # it learns the verdict from the log
+        self._go_on()
+
+    def fail(self, error: Error) -> None:
+        if self.ended or self._deciding:
+            return
+        self._cancel()
+        self.finish(error)
+
+    def _cancel(self) -> None:
+        for target in self._targets:
+            self._host.send_bulk(target, frames.frame(frames.CANCEL, self.name))
+
+
+def _common(vector: Vector, own: Vector) -> Vector:
+    """What `vector` knows of the changes that `own` covers."""
+    known = Knowledge.of(vector)
+    if known.is_partial:
+        return known
+    return {origin: min(counter, known.bound.get(origin, 0)) for origin, counter in Knowledge.of(own).bound.items()}
+
+
+def _adds_knowledge(piece: TableShipment, known: Vector) -> bool:
+    return not Knowledge.of(piece.vector).held <= Knowledge.of(known).under(piece.row_filter)

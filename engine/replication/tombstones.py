@@ -1,0 +1,91 @@
+"""Removes the tombstones of a DISTRIBUTED table. Every function and step needs the commit lock.
+
+A tombstone that all members have cleared (clearances.py) is *forgotten*, which raises the table's floor. A node without
+links to some members cannot ask them. It *evicts* the tombstones that it has handed to its neighbours, which pass them on.
+"""
+
+from collections.abc import Collection, Iterable, Mapping
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.version_vectors import Dots, covers, covers_all
+from exdbsql.engine.replication.clearances import Clearances
+from exdbsql.engine.replication.eviction import altered_during, evict_keys
+from exdbsql.engine.replication.pieces import pieces
+from exdbsql.engine.replication.shipments import form_of
+from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.knowledge import merged
+from exdbsql.schema.base.shipment import Inventory
+from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.model.conflict_policy import NEWEST_WINS
+
+if TYPE_CHECKING:
+    from exdbsql.engine.database import Database
+
+
+def inventory_of(database: "Database", store: TableStore, dots: Dots) -> Inventory:
+    """Return what this node has of a table."""
+    knowledge = dots.knowledge
+    absent = {}
+    if knowledge.evicted:
+        absent = dots.vector | {origin: counter - 1 for origin, counter in dots.oldest().items()}
+    return Inventory(knowledge, form_of(store, database.dictionary), absent)
+
+
+def check_unaltered(store: TableStore, dots: Dots) -> None:
+    """Raise ConflictError if DDL has replaced a table."""
+    if store.dropped or store.distributed is not dots:
+        raise altered_during("a sweep", store)
+
+
+def sweep(
+    database: "Database",
+    store: TableStore,
+    clearances: Clearances,
+    asked_at: Mapping[int, int],
+    members: Mapping[int, Inventory | None],
+    neighbours: Collection[int],
+) -> Steps[None]:
+    """Remove the tombstones that the members' answers, and their earlier ones, permit."""
+    dots, forms = store.distributed, (None, form_of(store, database.dictionary))
+    assert dots is not None
+    answers = {node: one if one is not None and one.form in forms else None for node, one in members.items()}
+    clearances.learn(answers, asked_at, dots.knowledge, deletes_win=store.definition.on_conflict == NEWEST_WINS)
+    yield from forget(database, store, [_after_swept(dots, clearances.cleared_by(node)) for node in members])
+    linked = [node for node in members if node in neighbours]
+    if len(linked) < len(members) and database.sends_keys:  # feature level 3
+        yield from _evict(database, store, dots, _after_swept(dots, clearances.handed_to(linked)))
+
+
+def _after_swept(dots: Dots, cleared: DotSet) -> dict[int, int]:
+    """Return the highest vector that covers only cleared tombstones."""
+    ranges = (cleared | DotSet.up_to(dots.swept)).edges
+    return {origin: edges[1] for origin, edges in ranges.items() if edges[0] == 0}
+
+
+def forget(database: "Database", store: TableStore, vectors: Iterable[Mapping[int, int]]) -> Steps[int]:
+    """Forget the tombstones that all vectors cover, and return their number."""
+    dots, total = store.distributed, 0
+    assert dots is not None
+    known = dict(dots.vector)
+    for vector in vectors:
+        known = {origin: min(counter, vector.get(origin, 0)) for origin, counter in known.items()}
+    if covers_all(dots.swept, known):
+        return 0
+    if database.redo is not None:
+        database.redo.tombstones(store, known)
+    for cost, count in dots.forget_tombstones(store, known):
+        total += count
+        yield cost
+    return total
+
+
+def _evict(database: "Database", store: TableStore, dots: Dots, handed: Mapping[int, int]) -> Steps[None]:
+    if covers_all(dots.swept, handed):
+        return
+    for keys in pieces(key for _, block in dots.blocks_between(dots.swept, handed) for key in block.values()):
+        found = zip(keys, dots.get_many(keys), strict=True)
+        gone = {key: dot for key, dot in found if dot and covers(handed, dot) and store.newest(key) is None}
+        evict_keys(database, store, gone, ())
+        yield len(keys)
+    dots.swept = merged(dots.swept, handed)

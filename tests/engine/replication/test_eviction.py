@@ -1,0 +1,266 @@
+"""Eviction and the sweep of tombstones, through real coordinators. Node 0 is the hub."""
+
+import shutil
+from contextlib import ExitStack, closing
+from unittest.mock import patch
+
+import pytest
+
+import exdbsql
+from exdbsql.cluster.exchange import tasks
+from exdbsql.engine.replication import pieces
+from exdbsql.schema.base.shipment import RowFilter
+from tests.exchange_network import Network
+
+TABLE = "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, up int)"
+CHILD = "CREATE DISTRIBUTED TABLE c (id int PRIMARY KEY, up int REFERENCES t ON DELETE CASCADE)"
+FILTERS = {"odd": RowFilter(lambda row: row[0] % 2 == 1), "even": RowFilter(lambda row: row[0] % 2 == 0)}
+
+
+@pytest.fixture
+def start(tmp_path, monkeypatch):
+    monkeypatch.setattr(pieces, "PIECE_ROWS", 3)
+    monkeypatch.setattr(tasks, "TURN_ROWS", 1)
+
+    def start_nodes(count=2, *, schema=(TABLE,), durable=(), is_star=False):
+        network = Network(is_star=is_star)
+        for node in range(count):
+            con = exdbsql.connect(str(tmp_path / str(node)) if node in durable else ":memory:")
+            stack.callback(con.close)
+            con.autocommit, engine = True, con.session.engine
+            engine.exchange.compile_filter = lambda store, text: FILTERS[text]
+            host = network.start(node, engine, engine.redo._log.sync if node in durable else None)
+            host.run = con.execute
+            for statement in schema:
+                con.execute(statement)
+        return network.hosts.values()
+
+    with ExitStack() as stack:
+        yield start_nodes
+
+
+def collect(site, first, last, up="NULL", to=(0,)):
+    site.run(f"INSERT INTO t SELECT g, {up} FROM generate_series({first}, {last}) g")
+    site.do("scatter", None, to)
+
+
+def evict(site, condition=None, nodes=(0,)):
+    report = site.do("evict", {"t": condition}, nodes)
+    return report.evicted["t"], report.kept["t"]
+
+
+def ids(host, table="t"):
+    return [row[0] for row in host.run(f"SELECT id FROM {table} ORDER BY 1")]
+
+
+def swept(*hosts):
+    hosts[0].network.sweep()
+    return [host.engine.exchange.tombstones("t") for host in hosts]
+
+
+def test_only_received_versions_go_and_the_hub_keeps_them(start, tmp_path):
+    hub, site = start(durable=(0, 1))
+    collect(site, 1, 9)
+    site.run("DELETE FROM t WHERE id = 9")
+    site.do("scatter", None, [0])
+    site.run("UPDATE t SET up = 1 WHERE id = 1")
+    site.run("DELETE FROM t WHERE id = 2")
+    assert evict(site, lambda row: row[0] < 8) == (5, 1)
+    dots = site.engine.tables["t"].distributed
+    assert ids(site) == [1, 8] and sorted(dict(dots.items())) == [1, 2, 8]
+    working = site.engine.disk.folder
+    shutil.copytree(tmp_path / "1", tmp_path / "crashed", ignore=working and shutil.ignore_patterns(working.name))
+    with closing(exdbsql.connect(str(tmp_path / "crashed"))) as again:
+        found = again.session.engine.tables["t"].distributed
+        assert (dict(found.items()), found.knowledge) == (dict(dots.items()), dots.knowledge)
+        assert again.execute("SELECT count(*) FROM t").fetchall() == [(2,)]
+    assert hub.do("gather", None, [1]).total == 2 and ids(hub) == [1, 3, 4, 5, 6, 7, 8]
+    hub.run("UPDATE t SET up = 1 WHERE id = 4")
+    assert hub.do("scatter", None, [1]).total == 1 and ids(site) == [1, 4, 8]
+
+
+def test_every_named_node_must_hold_the_row(start):
+    _, site, other = start(3)
+    collect(site, 1, 6)
+    assert evict(site, nodes=[0, 2]) == (0, 6)
+    site.do("scatter", None, [2], filters={"t": "odd"})
+    assert evict(other, lambda row: row[0] == 1) == (1, 0)
+    assert evict(site, nodes=[0, 2]) == (2, 4) and ids(site) == [1, 2, 4, 6]
+
+
+@pytest.mark.parametrize(
+    ("nodes", "message"), [([], "at least one"), ([1], "its own"), ([2], "cannot be reached"), ([0], "in-memory")]
+)
+def test_nodes_that_cannot_confirm(start, nodes, message):
+    _, site, _ = start(3, durable=[1])
+    collect(site, 1, 1)
+    site.network.cut(2)
+    with pytest.raises(exdbsql.Error, match=message):
+        evict(site, nodes=nodes)
+    assert ids(site) == [1]
+
+
+def test_a_receipt_follows_a_sync(start):
+    hub, site = start()
+    sent_at_sync = []
+    hub.network.start(0, hub.engine, lambda: sent_at_sync.append(len(hub.network.frames[0, 1])))
+    with pytest.raises(exdbsql.ClusterError, match="not on disk yet"):
+        evict(site)
+    with patch.object(hub.engine, "redo"):
+        evict(site)
+    assert sent_at_sync == [0]
+
+
+def test_the_receipt_of_an_earlier_table_with_that_name_is_refused(start):
+    _, site = start()
+    collect(site, 1, 1)
+    for statement in ("DROP TABLE t", TABLE, "INSERT INTO t VALUES (7)"):
+        site.run(statement)
+    with pytest.raises(exdbsql.ConflictError, match="same definition"):
+        evict(site)
+
+
+def test_referenced_rows_stay_without_cascades(start):
+    _, site = start(schema=(TABLE, CHILD))
+    collect(site, 1, 5)
+    site.run("INSERT INTO c VALUES (1, 1), (2, 2), (3, NULL)")
+    site.do("scatter", None, [0])
+    report = site.do("evict", {"t": None, "c": lambda row: row[0] == 1}, [0])
+    assert (report.evicted, ids(site), ids(site, "c")) == ({"t": 4, "c": 1}, [2], [2, 3])
+
+
+@pytest.mark.parametrize(("up", "kept"), [("greatest(g - 1, 1)", [1, 2]), ("least(g + 1, 9)", list(range(2, 10)))])
+def test_a_chain_of_references_goes_in_one_eviction(start, up, kept):
+    _, site = start(schema=[TABLE.replace("up int", "up int REFERENCES t")])
+    collect(site, 1, 9, up)
+    assert evict(site, lambda row: row[0] != 2) == (9 - len(kept), len(kept) - 1) and ids(site) == kept
+    assert evict(site) == (len(kept), 0)
+
+
+@pytest.mark.parametrize("locks", ["optimistic", "wait"])
+def test_an_open_transaction_keeps_its_rows_and_its_snapshot(start, locks):
+    _, site = start(schema=(TABLE, CHILD, f"SET row_locks = {locks}"))
+    collect(site, 1, 4)
+    site.run("BEGIN ISOLATION LEVEL REPEATABLE READ")
+    site.run("UPDATE t SET up = 0 WHERE id = 1")
+    site.run("INSERT INTO c VALUES (1, 2)")
+    assert evict(site) == (2, 2) and ids(site) == [1, 2, 3, 4]
+    site.run("COMMIT")
+    assert ids(site) == [1, 2]
+
+
+@pytest.mark.parametrize(("lock", "kept"), [("SELECT * FROM t WHERE id = 1 FOR UPDATE", 1), ("LOCK t", 4)])
+def test_locked_rows_stay(start, lock, kept):
+    _, site = start(schema=(TABLE, "SET row_locks = wait"))
+    collect(site, 1, 4)
+    site.run("BEGIN")
+    site.run(lock)
+    assert evict(site) == (4 - kept, kept)
+
+
+def begin_eviction(site):
+    results, rows = site.begin("evict", {"t": None}, [0]), ids(site)
+    while ids(site) == rows:
+        site.network.events()[0]()
+    return results
+
+
+def test_commits_between_the_steps_keep_their_rows(start):
+    _, site = start(schema=(TABLE, CHILD))
+    collect(site, 1, 9)
+    begin_eviction(site)
+    site.run("INSERT INTO c VALUES (1, 8)")
+    site.run("UPDATE t SET up = 0 WHERE id = 9")
+    site.run("INSERT INTO t VALUES (1)")
+    site.network.settle()
+    assert ids(site) == [1, 8, 9]
+
+
+@pytest.mark.parametrize("ddl", [CHILD, "ALTER TABLE t DROP up"])
+def test_ddl_between_the_steps_ends_the_eviction(start, ddl):
+    _, site = start()
+    collect(site, 1, 9)
+    results = begin_eviction(site)
+    site.run(ddl)
+    site.network.settle()
+    assert results[0].retryable and len(ids(site)) == 6 and not site.engine.snapshots
+
+
+@pytest.mark.parametrize("is_star", [False, True])
+def test_sites_that_send_only_to_the_hub_leave_no_tombstones(start, is_star):
+    hub, site, other = start(3, is_star=is_star)
+    collect(site, 1, 5)
+    collect(other, 6, 9)
+    site.run("DELETE FROM t")
+    assert swept(site) == [5]
+    site.do("scatter", None, [0])
+    assert swept(hub, site) == [0, 0]
+
+
+def test_the_hub_keeps_a_tombstone_for_a_site_that_has_the_row(start):
+    hub, site, other = start(3, durable=[0], is_star=True)
+    collect(site, 1, 2)
+    hub.do("scatter", None, [2])
+    site.run("DELETE FROM t")
+    site.do("scatter", None, [0])
+    assert swept(hub, site) == [2, 0]
+    written = hub.engine.redo.written
+    assert swept(hub) == [2] and hub.engine.redo.written == written
+    other.run("UPDATE t SET up = 0")
+    with pytest.raises(exdbsql.ConflictError, match="both"):
+        hub.do("gather", None, [2])
+
+
+def test_members_need_not_be_online_together(start):
+    hub, *_ = start(3)
+    collect(hub, 1, 2, to=None)
+    hub.run("DELETE FROM t")
+    for away, left in ((1, 2), (2, 0)):
+        hub.network.offline = {away}
+        hub.do("scatter", None, None)
+        assert swept(hub) == [left]
+
+
+@pytest.mark.parametrize("second", [{"t": "even"}, {}])
+def test_a_delete_must_travel_by_every_filter_in_use(start, second):
+    hub, site = start()
+    collect(hub, 1, 4, to=[])
+    for filters in ({"t": "odd"}, second):
+        hub.do("scatter", None, [1], filters=filters)
+    hub.run("DELETE FROM t")
+    for filters, left in (({"t": "odd"}, 4), (second, 0)):
+        hub.do("scatter", None, [1], filters=filters)
+        assert swept(hub) == [left]
+    assert ids(site) == [] and swept(site) == [0]
+
+
+def test_the_hub_forgets_its_deletes_of_rows_that_a_busy_site_has_evicted(start):
+    hub, site = start()
+    for turn in range(12):
+        collect(site, turn, turn)
+        evict(site, lambda row, turn=turn: row[0] < turn - 1)
+        hub.run(f"DELETE FROM t WHERE id < {turn - 3}")
+        assert swept(hub)[0] <= 3
+
+
+def test_an_unshipped_change_still_conflicts_with_a_delete_by_the_hub(start):
+    hub, site = start()
+    collect(site, 1, 2)
+    site.run("UPDATE t SET up = 0 WHERE id = 1")
+    evict(site)
+    hub.run("DELETE FROM t")
+    assert swept(hub) == swept(hub) == [2]
+    with pytest.raises(exdbsql.ConflictError, match="both"):
+        hub.do("gather", None, [1])
+
+
+def test_a_tombstone_that_can_win_stays_until_the_changes_of_the_members_have_arrived(start):
+    hub, site = start(schema=[TABLE + " WITH (on_conflict = 'newest')"])
+    collect(site, 1, 1)
+    collect(site, 2, 2, to=[])
+    hub.run("DELETE FROM t")
+    hub.do("scatter", None, [1])
+    assert swept(hub) == [1]
+    hub.do("gather", None, [1])
+    collect(site, 3, 3, to=[])
+    assert swept(hub) == [0]

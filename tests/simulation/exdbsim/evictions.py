@@ -1,0 +1,136 @@
+"""Three durable nodes change, ship, evict and sweep rows through real coordinators, with cuts and power failures.
+
+Each key has one writer, so its latest version is known.
+
+1. After every step, some node has the latest version of every row.
+2. After final exchanges over all links, no node has another version or a deleted row.
+"""
+
+from random import Random
+from unittest.mock import patch
+
+from exdbsim.checks import Violation
+from exdbsql.cluster.exchange import tasks
+from exdbsql.engine.database import Database
+from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.log import redo
+from exdbsql.engine.replication import pieces
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.model.dictionary import Dictionary
+from tests.exchange_network import Network
+
+SCHEMA = Dictionary().with_all(parse_ddl("CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY, version integer)"))
+NODES = range(3)
+STEPS = 500
+
+
+class Log(list):
+    """A write-ahead log in memory."""
+
+    segment = synced = 0
+    end = property(len)
+
+    def sync(self):
+        self.synced = len(self)
+
+
+class EvictionWorld:
+    """One seed. Odd seeds have a hub whose sites have no link to each other."""
+
+    def __init__(self, seed):
+        self.rng, self.network = Random(seed), Network(is_star=seed % 2 == 1)
+        self.logs = [Log() for _ in NODES]
+        self.latest = {}
+        self.evicted = 0
+        self._power_fails = []
+        for node in NODES:
+            self._start(node)
+
+    def _start(self, node):
+        engine, log = Database(SCHEMA, node_id=node), self.logs[node]
+        Replay(engine).play_all(map(redo.read, log))
+        log.sync()
+        engine.redo = redo.Redo(engine, log)
+        self.network.start(node, engine, log.sync)
+
+    def run(self):
+        rng, network = self.rng, self.network
+        actions = [self._write, self._ship, self._evict, self._sweep, self._cut, self._crash]
+        with patch.object(pieces, "PIECE_ROWS", 1), patch.object(tasks, "TURN_ROWS", rng.choice((1, 3, 100))):
+            for _ in range(STEPS):
+                if self._power_fails:
+                    self._crash(network.hosts[self._power_fails.pop()])
+                elif (events := network.events()) and rng.random() < 0.85:
+                    rng.choice(events)()
+                else:
+                    rng.choices(actions, (8, 8, 4, 3, 1, 0.5))[0](network.hosts[rng.choice(NODES)])
+                self._check_copies()
+            self._converge()
+        return self
+
+    def _write(self, host):
+        rng, store = self.rng, host.engine.tables["t"]
+        keys = [rng.randrange(6) * len(NODES) + host.id for _ in range(3)]
+        rows = {key: None if store.newest(key) and rng.random() < 0.5 else (key, rng.getrandbits(30)) for key in keys}
+        transaction = host.engine.begin()
+        try:
+            transaction.write(store, dict(rows))
+            transaction.commit()
+        except ConflictError:
+            return
+        self.logs[host.id].sync()
+        self.latest.update(rows)
+
+    def _peer(self, host):
+        return self.rng.choice(sorted(host.neighbours()))
+
+    def _ship(self, host):
+        host.begin(self.rng.choice(("scatter", "gather")), ["t"], [self._peer(host)])
+
+    def _evict(self, host):
+        peer = self._peer(host)
+
+        def done(result):
+            if not isinstance(result, Exception) and result.evicted["t"]:
+                self.evicted += result.evicted["t"]
+                self._power_fails += [peer] * (self.rng.random() < 0.3)
+
+        host.coordinator.evict({"t": self.rng.choice((None, lambda row: row[1] % 2 == 0))}, [peer], done)
+        if self.rng.random() < 0.3:
+            self._evict(self.network.hosts[peer])
+
+    def _sweep(self, host):
+        self.network.offline.clear()
+        host.coordinator.settle_orphans()
+        host.coordinator.sweep()
+
+    def _cut(self, host):
+        self.network.cut(host.id)
+
+    def _crash(self, host):
+        log = self.logs[host.id]
+        self.logs[host.id] = Log(log[: self.rng.randint(log.synced, len(log))])
+        self._start(host.id)
+        self.network.cut(host.id)
+        self.network.offline.discard(host.id)
+
+    def _check_copies(self):
+        stores = [host.engine.tables["t"] for host in self.network.hosts.values()]
+        for key, row in self.latest.items():
+            if row is not None and all(store.newest(key) != row for store in stores):
+                raise Violation(f"the last copy of {row} is lost")
+
+    def _converge(self):
+        hosts = list(self.network.hosts.values())
+        for host in hosts:
+            self._sweep(host)
+        self.network.settle()
+        for host in hosts * 2:
+            for peer in host.connected():
+                host.do("gather", ["t"], [peer], keep=None)
+        self._check_copies()
+        for host in hosts:
+            for key, row in host.engine.tables["t"].rows_at().items():
+                if row != self.latest[key]:
+                    raise Violation(f"node {host.id} keeps the outdated row {row} instead of {self.latest[key]}")
