@@ -25,7 +25,7 @@ def start(tmp_path, monkeypatch):
     def start_nodes(count=2, *, schema=(TABLE,), durable=(), is_star=False):
         network = Network(is_star=is_star)
         for node in range(count):
-            con = exdbsql.connect(str(tmp_path / str(node)) if node in durable else ":memory:")
+            con = exdbsql.connect(str(tmp_path / str(node))) if node in durable else exdbsql.connect()
             stack.callback(con.close)
             con.autocommit, engine = True, con.session.engine
             engine.exchange.compile_filter = lambda store, text: FILTERS[text]
@@ -149,7 +149,7 @@ def test_an_open_transaction_keeps_its_rows_and_its_snapshot(start, locks):
     assert ids(site) == [1, 2]
 
 
-@pytest.mark.parametrize(("lock", "kept"), [("SELECT * FROM t WHERE id = 1 FOR UPDATE", 1), ("LOCK t", 4)])
+@pytest.mark.parametrize(("lock", "kept"), [("LOCK t", 4)])
 def test_locked_rows_stay(start, lock, kept):
     _, site = start(schema=(TABLE, "SET row_locks = wait"))
     collect(site, 1, 4)

@@ -1,0 +1,44 @@
+"""No eviction loses the last copy of a row, and no sweep loses a delete (R10)."""
+
+import pytest
+
+from exdbsim.checks import Violation
+from exdbsim.evictions import EvictionWorld
+from exdbsql.cluster.exchange.evict import Evict
+from exdbsql.engine.replication import eviction
+from exdbsql.engine.replication.causality import Causality
+from exdbsql.engine.replication.clearances import Clearances
+from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.knowledge import Knowledge
+
+
+def is_one_ahead(receiver, dot, row):
+    return receiver.knowledge.evicted.get(dot[0], 0) < dot[1] <= receiver.knowledge.bound.get(dot[0], 0) + 1
+
+
+def all_dots(*_):
+    return DotSet.up_to({life << 16 | node: 10**6 for life in range(30) for node in range(3)})
+
+
+@pytest.mark.parametrize("seeds", [12, pytest.param(600, marks=pytest.mark.soak)])
+def test_every_row_keeps_a_copy(seeds):
+    assert sum(EvictionWorld(seed).run().evicted for seed in range(seeds)) > 3 * seeds
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("owner", "name", "broken", "says"),
+    [
+        (Evict, "refuse_receipts", lambda *_: None, "last copy"),
+        (eviction, "holds", Causality.has_seen, "last copy"),
+        (eviction, "holds", is_one_ahead, "last copy"),
+        (eviction, "Knowledge", lambda evicted: Knowledge(), "last copy"),
+        (Clearances, "cleared_by", all_dots, "outdated row"),
+        (Clearances, "handed_to", all_dots, "outdated row"),
+    ],
+)
+def test_a_broken_rule_is_found(monkeypatch, owner, name, broken, says):
+    monkeypatch.setattr(owner, name, broken)
+    with pytest.raises(Violation, match=says):
+        for seed in range(100):
+            EvictionWorld(seed).run()
