@@ -141,8 +141,7 @@ class DotSpace(Mapping[Key, Dot]):
 
     def oldest(self) -> dict[int, int]:
         """Return the lowest counter of each origin."""
-        origins = {origin for origin, _ in self.counts}
-        return dict(_DOT.unpack(self.space.read(_DOT.pack(origin, 0), count=1)[0][0]) for origin in origins)
+        return dict(_DOT.unpack(self.space.read(_DOT.pack(origin, 0), count=1)[0][0]) for origin in self.counts)
 
     def highest_row_id(self) -> int:
         """Return the highest key that is a hidden row id, or 0."""

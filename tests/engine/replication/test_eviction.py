@@ -8,6 +8,7 @@ import pytest
 
 import exdbsql
 from exdbsql.cluster.exchange import tasks
+from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.base.shipment import RowFilter
 from tests.exchange_network import Network
@@ -17,8 +18,9 @@ CHILD = "CREATE DISTRIBUTED TABLE c (id int PRIMARY KEY, up int REFERENCES t ON 
 FILTERS = {"odd": RowFilter(lambda row: row[0] % 2 == 1), "even": RowFilter(lambda row: row[0] % 2 == 0)}
 
 
-@pytest.fixture
-def start(tmp_path, monkeypatch):
+@pytest.fixture(params=["auto", "disk"])
+def start(request, tmp_path, monkeypatch):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(request.param, cache=1 << 20))
     monkeypatch.setattr(pieces, "PIECE_ROWS", 3)
     monkeypatch.setattr(tasks, "TURN_ROWS", 1)
 
@@ -33,6 +35,7 @@ def start(tmp_path, monkeypatch):
             host.run = con.execute
             for statement in schema:
                 con.execute(statement)
+        assert engine.tables["t"].is_on_disk == (request.param == "disk")
         return network.hosts.values()
 
     with ExitStack() as stack:
