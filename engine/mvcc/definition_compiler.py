@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.mvcc.catalog import Catalog
     from exdbsql.engine.mvcc.computed_index import IndexFunction
     from exdbsql.engine.mvcc.versions import Row
+    from exdbsql.schema.base.shipment import RowFilter
     from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.schema.model.table import Check, IndexDef, Table, View
     from exdbsql.schema.types.sql_types import SqlType
@@ -43,6 +44,7 @@ class DefinitionCompiler:
     default_function: Callable[[Table, Catalog, int], Callable[[Any], Any]]
     change_function: Callable[..., Callable[..., Row]]
     index_function: Callable[[Table, IndexDef, Dictionary], IndexFunction]
+    row_filter: Callable[[str, Table, Dictionary], RowFilter]
     part_types: Callable[[Table, IndexDef, Dictionary], list[SqlType]]
     check_is_volatile: Callable[[Dictionary, Table, Check], bool]
     change_is_volatile: Callable[[Dictionary, Table, str], bool]

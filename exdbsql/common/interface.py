@@ -5,13 +5,16 @@
     exdbsql.dbapi.cursor.Cursor` use these protocols, so the same classes serve embedded and remote connections.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Answer, ColumnInfo, Parameters, Result
+
+Where = str | Mapping[str, str] | None
+"""The SQL condition for all tables of an exchange or eviction, or the conditions by table."""
 
 KEPT_NOTICES = 1000
 """A session keeps only the newest notices, because a program may never fetch them."""
@@ -111,15 +114,19 @@ class ClusterCalls(Protocol):
         ...
 
     def scatter(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error"
+        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Push to `nodes` what they lack of `tables`."""
         ...
 
     def gather(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error"
+        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Pull from `nodes` what this node lacks of `tables`."""
+        ...
+
+    def evict(self, tables: Sequence[str], nodes: Sequence[int], where: Where = None) -> ExchangeReport:
+        """Remove the matching rows that all `nodes` have received, from this node only."""
         ...
 
     def transaction_status(self, transaction_id: str) -> str:

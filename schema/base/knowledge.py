@@ -87,6 +87,14 @@ class Knowledge(Mapping[int, int]):
         """The received dots whose rows are certainly not evicted."""
         return self.received - DotSet.up_to(self.evicted)
 
+    @cached_property
+    def offered(self) -> DotSet:
+        """The dots that were received, or whose rows one of the filters has excluded."""
+        dots = self.received
+        for filtered in self.filtered.values():
+            dots |= filtered
+        return dots
+
     def under(self, row_filter: str | None) -> DotSet:
         """Return the dots that a shipment with this filter can omit."""
         return self.received if row_filter is None else self.received | self.filtered.get(row_filter, DotSet())

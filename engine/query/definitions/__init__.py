@@ -1,5 +1,5 @@
 """Binding and compilation of the expressions in tables, indexes and views.
 
 This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
-`runtime`, `library`, `catalog`, `functions`, `parser`, `semantics`, `binder`, `rules`, `codegen`.
+`runtime`, `library`, `catalog`, `functions`, `parser`, `semantics`, `binder`, `rules`, `codegen`, `filters`.
 """

@@ -37,6 +37,7 @@ from exdbsql.engine.query.definitions.view_resolution import (
     resolved_query,
     used_columns,
 )
+from exdbsql.engine.query.filters.predicates import row_filter
 from exdbsql.schema.changes.view_dependencies import ViewResolver
 
 COMPILER: Final = DefinitionCompiler(
@@ -45,6 +46,7 @@ COMPILER: Final = DefinitionCompiler(
     default_function=default_function,
     change_function=change_function,
     index_function=index_function,
+    row_filter=row_filter,
     part_types=part_types,
     check_is_volatile=check_is_volatile,
     change_is_volatile=change_is_volatile,

@@ -1,0 +1,90 @@
+"""Resolves the tables of SCATTER, GATHER and EVICT, checks the privileges, and prepares their conditions."""
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from exdbsql.commands.context import CommandSession
+from exdbsql.common.interface import Where
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.filters.constants import folded
+from exdbsql.engine.query.filters.predicates import local_predicate, row_filter
+from exdbsql.engine.query.filters.stored_text import to_stored
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import ConflictError, ProgrammingError
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.table import TableKind
+
+
+class ExchangeTables:
+    """The tables of one call, as they were defined at its start.
+
+    Attributes:
+        names: their stored names.
+    """
+
+    def __init__(self, session: CommandSession, tables: Sequence[str] | None, where: Where) -> None:
+        self._session = session
+        self._dictionary = dictionary = session.engine.dictionary
+        self._visible = Names(dictionary, session.names.path)
+        if tables is None:
+            own = sorted(filter(self._visible.in_database, dictionary.tables), key=lambda n: dictionary.tables[n].id)
+            self.names = [name for name in own if dictionary.tables[name].kind is TableKind.DISTRIBUTED]
+        else:
+            self.names = list(map(self._stored_name, tables))
+        self._where = dict.fromkeys(self.names, where) if isinstance(where, str) else {}
+        if where is not None and not isinstance(where, str):
+            for table, condition in where.items():
+                self._add_condition(table, condition)
+
+    def _stored_name(self, table: str) -> str:
+        return self._visible.loosely(table, table.split(".", 1))
+
+    def _add_condition(self, table: str, condition: str) -> None:
+        name = self._stored_name(table)
+        if name not in self.names:
+            message = f'there is a condition for "{table}", which is not among the tables'
+            raise ProgrammingError(message, sqlstate=states.UNDEFINED_TABLE)
+        if name in self._where or self.names.count(name) > 1:
+            message = f'conflicting or redundant WHERE clauses for table "{table}"'
+            raise ProgrammingError(message, sqlstate=states.DUPLICATE_OBJECT)
+        self._where[name] = condition
+
+    def require(self, *privileges: str) -> None:
+        """Raise 42501 unless the role has all these privileges, and SELECT on each table with a condition."""
+        if self._dictionary.access.is_superuser(self._session.settings.current_user):
+            self._session.require_superuser("exchange rows")  # fails if the session's role was dropped
+            return
+        for name in self.names:
+            for privilege in (*privileges, "SELECT") if name in self._where else privileges:
+                self._session.require_privilege(self._dictionary.table(name), privilege)
+
+    def filters(self) -> dict[str, str]:
+        """Return the stored text of each condition."""
+        texts = {}
+        for name in self._where:
+            table = self._dictionary.table(name)
+            texts[name] = to_stored(self._folded(name), table, self._dictionary)
+            row_filter(texts[name], table, self._dictionary)  # reports errors before another node is involved
+        return texts
+
+    def predicates(self) -> dict[str, Callable[[Row], bool] | None]:
+        """Return the compiled condition of each table, or None if it has none."""
+        dictionary, style = self._dictionary, self._session.settings.date_style()
+        found = {
+            name: local_predicate(self._folded(name), dictionary.table(name), dictionary, style) for name in self._where
+        }
+        return {name: found.get(name) for name in self.names}
+
+    def check_unchanged(self) -> None:
+        """Raise a retryable error if DDL has outdated the result of `predicates`."""
+        for name in self.names:
+            if self._session.engine.dictionary.tables.get(name) != self._dictionary.tables.get(name):
+                raise ConflictError(f"table {name} was altered during the statement")
+
+    def _folded(self, name: str) -> str:
+        table, style = self._dictionary.table(name), self._session.settings.date_style()
+        return style.run(folded, self._where[name], table, self._visible, self._evaluate)
+
+    def _evaluate(self, expressions: list[str]) -> Sequence[Any]:
+        (row,) = self._session.run(f"SELECT {', '.join(expressions)}")[1] or ()
+        return row
