@@ -9,6 +9,7 @@ from typing import Any
 
 from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, note_index_keys, prepare_with_ddl
 from exdbsql.engine.ddl.definitions import adopt
+from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.mvcc.gc_tuning import BULK
@@ -24,6 +25,7 @@ from exdbsql.engine.txn.index_keys import CostlyKeys
 from exdbsql.engine.txn.large.publication import preparing
 from exdbsql.engine.txn.moved_rows import with_guessed_origins
 from exdbsql.engine.txn.read_set import ReadSet
+from exdbsql.engine.txn.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.serializable import (
     SerializableTransaction,
@@ -44,6 +46,10 @@ from exdbsql.schema.model.table import REPLICATED, TableKind
 
 class _ClosedTableError(Exception):
     """A commit must release the commit lock, wait for the installation of an exchange, and start over."""
+
+
+class _AlteredTableError(Exception):
+    """A commit must release the commit lock, convert its writes after another node's DDL, and start over."""
 
 
 class Database(EngineState):
@@ -143,6 +149,10 @@ class Database(EngineState):
             self.exchange.wait_for_installation()
             self.commit_locally(transaction, has_keys)
             return
+        except _AlteredTableError:
+            follow_remote_ddl(transaction)
+            self.commit_locally(transaction)
+            return
         if not changes:
             transaction.end()
         transaction.is_open = False  # `publish` has released the snapshot
@@ -152,6 +162,8 @@ class Database(EngineState):
     def _validate(self, transaction: Transaction, changes: Changes) -> None:
         if self.installing and self.is_closed_to(changes):
             raise _ClosedTableError
+        if transaction.snapshot < self.altered_at and must_follow(transaction):
+            raise _AlteredTableError
         if self.in_cluster and any(store.kind is TableKind.REPLICATED for store, _ in changes):
             raise InternalError("a commit to replicated tables in a cluster must use the replicated log")
         if self.recent.entries is not None and isinstance(transaction, SerializableTransaction):
@@ -211,6 +223,9 @@ class Database(EngineState):
         except _ClosedTableError:
             self.exchange.wait_for_installation()
             return self.prepare_commit(transaction, announce)
+        except _AlteredTableError:
+            follow_remote_ddl(transaction)
+            return self.prepare_commit(transaction, announce)
         finally:
             transaction.end()
         return prepared
@@ -220,6 +235,8 @@ class Database(EngineState):
             raise _ClosedTableError
         if prepared.write_set.tables and transaction.snapshot < self.state_replaced_at:
             raise constraints.replaced_state_conflict()
+        if transaction.snapshot < self.altered_at and must_follow(transaction):
+            raise _AlteredTableError
         if isinstance(transaction, SerializableTransaction):
             check_reads(self, transaction)
             check_pending(self.pending_reads.values(), changes, prepared.local_reads, prepared)
@@ -299,6 +316,9 @@ class Database(EngineState):
                 with costly:  # only now, because the old keys of an entry that aborts may be those of other rows
                     self.publish(changes, position)
                     note_index_keys(self, position, write_set)
+            if prepared is not None:
+                for store, _ in prepared.local_changes:  # An index may be newer than these rows.
+                    review_table(self, store, ())
         if self.prune_wanted:
             self.prune()
         return outcome

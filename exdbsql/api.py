@@ -354,6 +354,7 @@ def join_cluster(
         storage=storage,
         **options,
     )
+    replication.save_rows_in(folder, {at for at, one in enumerate(params.nodes) if one.qrank})
 
     def synchronised() -> None:
         if staged is not None:
@@ -385,7 +386,6 @@ def join_cluster(
         node,
         detached=detached,
         awaits_seed=awaits_seed,
-        save_folder=folder,
         send_early=bool(params.mode_mask & ModeMask.EARLY_DATA_SEND),
     )
     return replication

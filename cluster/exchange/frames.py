@@ -9,6 +9,7 @@ step         from    after the operation
 ASK_VECTORS  origin  tables; true if it wants inventories (sweep)
 CONFIRM      origin  tables, whether the origin is durable: sync and send inventories (eviction)
 VECTORS      target  {table: vector}; for inventories also {table: [form, vector of absent dots]}
+                     (a survey has nil there, and then the ids of the tables)
 WANT         origin  {table: vector}: ship me what these do not cover (gather); {table: row filter}, if any
 SHIPMENT     source  table, the source's vector, packed changes, whether more of this table follows, the table's form there
 SHIPPED      source  everything was sent; to the target of a scatter it says "prepare", and which side to keep (or nil)

@@ -1,6 +1,6 @@
 """The last known version vectors of the other nodes, from which the unshipped rows are counted.
 
-They serve only for monitoring: every exchange asks for current vectors. A node announces its vectors after it has
+They serve for monitoring and for DROP TABLE: every exchange asks for current vectors. A node announces its vectors after it has
 applied rows. It asks for those of the others only while somebody reads the counts.
 """
 
@@ -23,24 +23,30 @@ class PeerVectors:
 
     Attributes:
         known: the vectors by (table id, node id). The dict is replaced and never modified, so any thread may read it.
+        announced: like `known`, but only those whose sender has confirmed the table's id, so a rename cannot mislead.
         is_wanted: set by any thread to request a survey.
         has_news: this node has applied rows since its last announcement.
     """
 
     def __init__(self, store: ExchangeStore, host: ReplyHost) -> None:
         self.known: dict[tuple[int, int], Vector] = {}
+        self.announced: dict[tuple[int, int], Vector] = {}
         self.is_wanted = self.has_news = False
         self._store = store
         self._host = host
         self._surveys: dict[str, tuple[set[int], int, Callable[[object], None]]] = {}
         self._ticks = self._count = self._next_survey = 0
 
-    def learn(self, node_id: int, vectors: Mapping[str, Vector]) -> None:
-        """Record a node's vectors."""
+    def learn(self, node_id: int, vectors: Mapping[str, Vector], its_ids: object = None) -> None:
+        """Record a node's vectors. An announcement has `its_ids`, the id of each table in the same order."""
         ids = self._store.distributed_tables()
         current = set(ids.values())
         known = {key: vector for key, vector in self.known.items() if key[0] in current}
         self.known = known | {(ids[table], node_id): vector for table, vector in vectors.items() if table in ids}
+        if isinstance(its_ids, list | tuple) and len(its_ids) == len(vectors):
+            pairs = zip(its_ids, vectors.values(), strict=True)
+            announced = self.announced | {(one, node_id): vector for one, vector in pairs if isinstance(one, int)}
+            self.announced = {key: vector for key, vector in announced.items() if key[0] in current}
 
     def survey(self, nodes: Iterable[int], done: Callable[[object], None]) -> None:
         """Ask for the vectors of `nodes`. Call `done` when all have answered or the time is over."""
@@ -64,8 +70,11 @@ class PeerVectors:
 
     def send(self, node_id: int, name: str = SURVEY) -> None:
         """Send the vectors of all tables."""
-        vectors = self._store.vectors(list(self._store.distributed_tables()))
-        self._host.send_bulk(node_id, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors)))
+        ids = self._store.distributed_tables()
+        vectors = self._store.vectors(list(ids))
+        self._host.send_bulk(
+            node_id, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors), [*ids.values()])
+        )
 
     def tick(self, connected: list[int]) -> None:
         """Send what is due and end overdue surveys. Called ten times a second."""

@@ -7,6 +7,7 @@ from typing import Final, cast
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.parameters import wrong
+from exdbsql.cluster.state_machine import Vector
 from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.schema.base.shipment import Progress
@@ -66,6 +67,14 @@ class ExchangeCalls:
         """The exchanges that this node has started and not finished, oldest first, each with its command."""
         calls = self._running.copy().items()
         return [(wait, command, progress) for wait, (command, read) in calls if (progress := read()) is not None]
+
+    def voters(self) -> set[int]:
+        """The ids of the members with a rank above 0."""
+        return {one.node_id for one in self._listener.runtime.status.members if one.rank}
+
+    def announced(self) -> dict[tuple[int, int], Vector]:
+        """See `PeerVectors.announced`."""
+        return self._listener.runtime.coordinator.peers.announced
 
     def unshipped(self, *, refresh: bool = False) -> dict[tuple[str, int], int]:
         """Count the changed rows that each other member lacks, by (table, node id).

@@ -39,13 +39,23 @@ from exdbsql.engine.ddl.rehearsal import FEW_ROWS, finish_conversion
 from exdbsql.engine.ddl.widening import only_widens
 from exdbsql.engine.mvcc.derived_rows import Rows, derived, omitting
 from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.memory import refuse_growth
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.placement.sizes import bytes_in_memory
 from exdbsql.engine.txn.altered_table import AlteredTable
-from exdbsql.engine.txn.rebuilds import RowChange, build_index, key_definition, rebuilt, rekeyed, same_key, verify_rows
+from exdbsql.engine.txn.rebuilds import (
+    RowChange,
+    build_index,
+    key_definition,
+    rebuilt,
+    rekeyed,
+    same_key,
+    share_history,
+    verify_rows,
+)
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
 from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.base.overrides import active_overrides, overridable
@@ -61,7 +71,10 @@ from exdbsql.schema.model.ddl_statements import (
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
+from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import REPLICATED, ForeignKey, IndexDef, Table
+from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.types.wider_types import includes, relaxes_limit
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.catalogs import PrivateCatalog
@@ -84,6 +97,7 @@ class Action:
         rows_differ: other nodes have other rows, so no row may decide the outcome.
         base: the dictionary of the committed tables.
         has_layouts: the database has feature level 3.
+        restored_keys: the foreign keys of `new` that hold for the committed rows of all nodes.
     """
 
     statement: DdlStatement
@@ -95,6 +109,7 @@ class Action:
     rows_differ: bool
     base: Dictionary
     has_layouts: bool
+    restored_keys: tuple[ForeignKey, ...] = ()
 
     def row_change(self, transaction: object = None) -> RowChange:
         """The compiled function that converts and validates a row. Unchanged rows still satisfy the earlier checks."""
@@ -117,15 +132,17 @@ class Action:
     def widened_columns(self) -> set[str]:
         """The columns that get another type and keep their values.
 
-        Below feature level 3, and on a node that converts its own rows for a snapshot, a key with another type is new.
+        Below feature level 3, a key with another type is new. Rows that the origin can read are validated if the new
+        type has other operators.
         """
         old, new = self.old, self.new
         is_own = isinstance(self.statement, AlterTable) and self.statement.name == old.name
         changes = type_changes(self.statement) if is_own else []
-        found = {one.name for one in changes if only_widens(one, old.column(one.name), new.column(one.name))}
+        test = includes if self.rows_differ else relaxes_limit
+        found = {one.name for one in changes if only_widens(one, old.column(one.name), new.column(one.name), test)}
         if self.rows_differ and not self.has_layouts:
             return set()
-        if old.primary_key is not None and (self.rows_differ or not self.has_layouts):
+        if old.primary_key is not None and not self.has_layouts:
             found -= set(old.primary_key.columns)
         return found
 
@@ -217,6 +234,8 @@ def _make_private_table(
             altered.borrow(action.new, action.made, projection, lent)
             return set(filter(lent.get, lent))
     altered.store = rebuilt(previous.store, action.new, action.made, {}, 0)
+    if action.rows_differ and not altered.has_new_keys:  # also if the key is widened
+        share_history(previous.store, altered.store)
     return set()
 
 
@@ -226,10 +245,25 @@ def _new_foreign_keys(action: Action) -> tuple[ForeignKey, ...]:
     return tuple(
         key
         for key in new.foreign_keys
-        if (key.columns, key.parent_columns, key.is_valid)
+        if key not in action.restored_keys
+        and (key.columns, key.parent_columns, key.is_valid)
         not in [(one.columns, one.parent_columns, one.is_valid) for one in old.foreign_keys if one.name == key.name]
         and any(old.has_column(name) or new.column(name).default is not None for name in key.columns)
     )
+
+
+def _refuse_new_unique_values(action: Action) -> None:
+    """An expression can have another result for a wider type, so the rebuild of its constraint could fail on one node."""
+    old, new = action.old, action.new
+    names = [one for one in action.widened_columns if not relaxes_limit(new.column(one).type, old.column(one).type)]
+    for index in action.made.indexes_of(new.name) if names else ():
+        read = {name for text, _ in index_expressions(index) for name in referenced_columns(text)}
+        reads_column = not read.isdisjoint(names) or isinstance(read_positions(new, index), range)
+        if (index.unique or index.exclusion) and is_functional(new, index) and reads_column:
+            raise DdlNotSupportedError(
+                f"another type on {new.kind.value} table {new.name} cannot be made in a cluster: "
+                f"existing rows could violate index {index.name} on some nodes only"
+            )
 
 
 def _refuse_for_node_local(action: Action) -> None:
@@ -238,6 +272,7 @@ def _refuse_for_node_local(action: Action) -> None:
         if action.has_layouts and not _new_foreign_keys(action):
             old = replace(action.widened_old, foreign_keys=new.foreign_keys)
         refuse_by_rows(old, new, action.before.indexes_of(old.name), action.made.indexes_of(new.name))
+        _refuse_new_unique_values(action)
     if action.rows_differ and drops_attributes(statement):
         raise DdlNotSupportedError(
             f"DROP ATTRIBUTE of a type in {new.kind.value} table {new.name} is not supported in a cluster"

@@ -404,6 +404,8 @@ def publish_entry(
 ) -> None:
     """Publish the rows of an entry whose definitions are installed, with the node-local ones on its origin."""
     changes = certification.resolve(database, rows)
+    if prepared is not None and database.altered_at == database.head[0]:
+        database.own_ddl_at = database.altered_at
     database.certification.remember_writes(position, origin_node, rows, database.tables_by_id)
     if prepared is not None:
         changes += schema_change.placed(prepared.local_changes) if prepared.is_open else []

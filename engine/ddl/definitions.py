@@ -3,13 +3,14 @@
 A commit of DDL has two phases. :mod:`exdbsql.engine.ddl.schema_change` does everything that can fail, such as building a
 unique index, without visible effects. `install_schema_change` publishes the result and cannot fail. Concurrent
 transactions keep reading the tables and indexes that they hold. One that wrote to a dropped or rebuilt table fails at
-commit.
+commit, unless it can follow the change (:mod:`exdbsql.engine.txn.remote_ddl`).
 """
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Protocol
 
+from exdbsql.engine.ddl.dropped_rows import dropped_rows
 from exdbsql.engine.ddl.node_local_rows import another_origin, successors
 from exdbsql.engine.ddl.stores import indexes_for, new_store
 from exdbsql.engine.mvcc.catalog import Definitions
@@ -21,7 +22,7 @@ from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
-from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key
+from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key, takes_writes
 from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.schema.base.persistent_map import PersistentMap
@@ -65,6 +66,7 @@ class SchemaOwner(Protocol):
     code: SchemaCode
     sequences: SequenceValues
     rebuilt_at: int
+    altered_at: int
     origin: int
     in_cluster: bool
     records_layouts: bool
@@ -198,6 +200,8 @@ def install_schema_change(
     """Install a prepared change under the commit lock. `rows` publishes the accompanying row version."""
     if schema_change.made is database.dictionary:
         return
+    if rows is None:  # `adopt` has reported those of a snapshot
+        _report_dropped_rows(database, schema_change)
     before = Definitions(database.dictionary, database.tables)
     held = footprint_of(filter(None, map(database.tables_by_id.get, schema_change.touched)))
     database.in_force = None
@@ -212,6 +216,15 @@ def install_schema_change(
     database.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})
     database.certification.forget_tables(schema_change.dropped, schema_change.added)
     database.placement.place(filter(None, map(schema_change.stores.get, schema_change.touched)))
+
+
+def _report_dropped_rows(database: SchemaOwner, schema_change: SchemaChange) -> None:
+    before, made = database.dictionary, schema_change.made
+    lost: list[DoubtfulRows] = []
+    for store in schema_change.dropped:
+        lost += dropped_rows(store, before, made.table_by_id(store.definition.id), made)
+    if lost:
+        database.on_doubtful_rows(before, lost)
 
 
 def finish_definitions(database: SchemaOwner, schema_change: SchemaChange) -> None:
@@ -230,9 +243,15 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
     """Every step may be done again, and the last one tells that all are done: `finish_definitions`."""
     made = schema_change.made
     version = database.head[0] + 1
+    formers = filter(None, map(database.tables_by_id.get, schema_change.touched))
+    triggered = with_new_triggers(database.dictionary, schema_change)
+    if database.in_cluster and any(store.kind is not TableKind.REPLICATED for store in (*formers, *triggered)):
+        database.altered_at = version
     for old, (anew, change) in schema_change.rebuilt_tables.items():
         _move_what_is_set_aside(old, anew, change)
         _take_over(database, anew)
+        if database.in_cluster and old.kind is not TableKind.REPLICATED and takes_writes(old, anew):
+            old.successor = anew, change
     for store in schema_change.dropped:
         _drop(database, store)
     for table in filter(None, map(made.table_by_id, schema_change.touched)):
@@ -248,7 +267,7 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
         if store in schema_change.added:
             database.memory_used += store.size
         database.rebuilt_at = max(database.rebuilt_at, store.rebuilt_at)
-    for store in with_new_triggers(database.dictionary, schema_change):
+    for store in triggered:
         store.renamed_at = version
     database.tables_by_id = schema_change.stores
     database.tables = schema_change.tables

@@ -15,6 +15,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes, needs_rebuild
+from exdbsql.engine.ddl.dropped_rows import dropped_rows
 from exdbsql.engine.ddl.layouts import layout_after, mapping_between
 from exdbsql.engine.ddl.unrecorded_ddl import assumed_mapping, assumed_table
 from exdbsql.engine.disk.errors import DiskError
@@ -29,6 +30,8 @@ from exdbsql.engine.txn.rebuilds import (
     key_change,
     moved_writes,
     rebuilt,
+    same_key,
+    share_history,
     takes_writes,
 )
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
@@ -94,9 +97,15 @@ def successors(
             continue
     _discard_orphans(found, stores, made)
     doubtful = [DoubtfulRows(one.former, one.match.fate) for one in found.values() if not one.match.is_exact]
-    settled = {one.former for one in found.values()} | {one for one in dropped if one.name not in made.tables}
+    settled = {one.former for one in found.values()} | {
+        one for one in dropped if one.distributed or one.name not in made.tables
+    }
     doubtful += [DoubtfulRows(store, "discarded") for store in stores if store not in settled]
-    return found, [one for one in doubtful if one.store.count()]
+    doubtful = [one for one in doubtful if one.store.count()]
+    exact = {one.former: one.match.table for one in found.values() if one.match.is_exact}
+    for store in (one for one in stores if one in dropped or one in exact):
+        doubtful += dropped_rows(store, before, exact.get(store), made)
+    return found, doubtful
 
 
 def is_recorded(before: Dictionary, made: Dictionary) -> bool:
@@ -127,6 +136,8 @@ def _converted(store: TableStore, before: Dictionary, made: Dictionary, match: M
     has_stale_functions = not all(index.is_plain for index in checked) and before.types != made.types
     if match.change or needs_rebuild(old, table) or has_stale_functions or checked - checked_indexes(before, old):
         anew = rebuilt(store, table, made, store.rows_at(), version, match.change, may_fail=False)
+        if match.is_exact and same_key(old, table, or_wider=True):
+            share_history(store, anew)
         if match.is_exact or anew.distributed is store.distributed:
             carry_dots(store, anew)
         return anew

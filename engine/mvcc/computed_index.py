@@ -11,6 +11,9 @@ are computed before the commit lock is taken (:mod:`exdbsql.engine.txn.index_key
 An expression may fail (``1 / n``). `verify` raises the error at the end of a statement and before a commit. Publication
 must not fail, so `value_of` returns `OUTSIDE` instead. An index that thus lacks a committed row is not *usable* for
 queries.
+
+Nobody can check the node-local rows of all nodes against a new index. Unless it is a constraint, such an index is
+*lenient*: it accepts every row of an exchange, and refuses no row while it is unusable.
 """
 
 import logging
@@ -30,7 +33,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexColumn, IndexDef, UniqueKey
+from exdbsql.schema.model.table import REPLICATED, IndexColumn, IndexDef, UniqueKey
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
@@ -81,6 +84,7 @@ class ComputedIndex(Index):
         "failure",
         "inputs",
         "is_constraint",
+        "is_lenient",
         "is_reviewed",
         "known",
         "may_read_zones",
@@ -111,6 +115,9 @@ class ComputedIndex(Index):
         self.stored_value_of = _without_errors(value_of, weakref.ref(self))
         self.is_functional, self.is_costly = functional, costly
         self.is_constraint = definition.unique or definition.exclusion is not None
+        self.is_lenient = table.kind is not REPLICATED and not self.is_constraint
+        if self.is_lenient:
+            self.verify = _while_usable(self.verify, self.value_of, weakref.ref(self))
         self.inputs = read_positions(table, definition)
         self.may_read_zones = function.may_read_zones
         self.is_reviewed = False
@@ -156,8 +163,8 @@ class ComputedIndex(Index):
             return False
         self.warnings.add(kind)
         log.warning(
-            'index "%s" of table "%s": %s. The rows may have been written with other time zone, Unicode or stemmer '
-            "data. All rows are kept. Correct them, and run REINDEX.",
+            'index "%s" of table "%s": %s. The rows may have been written before the index existed, or with other '
+            "time zone, Unicode or stemmer data. All rows are kept. Correct them, and run REINDEX.",
             bare_name(self.name).rstrip("\0"),
             bare_name(self.store.name),
             problem,
@@ -178,6 +185,12 @@ def _remembering(value_of: Callable[[Row], Any], known: dict[object, Known]) -> 
         return found_last[1]
 
     return remembered
+
+
+def _while_usable(
+    verify: Callable[[Row], Any], value_of: Callable[[Row], Any], owner: Callable[[], ComputedIndex | None]
+) -> Callable[[Row], Any]:
+    return lambda row: verify(row) if (index := owner()) is None or index.is_usable else value_of(row)
 
 
 def _without_errors(

@@ -116,6 +116,7 @@ class TableStore(Shortcuts, Storage):
         dropped: whether the table is gone.
         rebuilt_at: version at which it took the place of a table of other definitions; 0 for never. It has nothing for
             older snapshots.
+        successor: for a node-local table of a cluster, the store that has replaced it and the conversion of a row.
         renamed_at: version at which it got its name; 0 if that is its first.
         row_functions: a definition and its row functions, compiled on first use (:mod:`exdbsql.engine.txn.row_rules`).
         size_of: estimated bytes of a row; None without a memory limit.
@@ -176,6 +177,7 @@ class TableStore(Shortcuts, Storage):
         "size",
         "size_of",
         "size_of_rows",
+        "successor",
         "touched",
         "unique_indexes",
     )
@@ -207,6 +209,7 @@ class TableStore(Shortcuts, Storage):
         self._predecessor: TableStore | None = None
         self.inheritance: Inheritance | None = None
         self.dropped = False
+        self.successor: tuple[TableStore, Callable[[Row], Row] | None] | None = None
         self.rebuilt_at = self.renamed_at = 0
         self._deep: list[Key] = []
         self.row_functions: Any = None

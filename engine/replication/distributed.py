@@ -18,6 +18,7 @@ from itertools import chain, groupby, starmap
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
+from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.log.redo import shipped_record, staged_record, take_in
 from exdbsql.engine.mvcc.garbage import Garbage
@@ -201,11 +202,17 @@ class Exchange:
         if conflicts.reserved is not None:
             raise conflicts.reserved
         yield from check_constraints(pending, self._database.links)
+        self._review_indexes(pending)
         return taken
 
     def incoming_to(self, store: TableStore) -> list[Incoming]:
         """The pending changes of all operations to a table. The caller holds the commit lock."""
         return [pending.incoming[store] for pending in self._pending.values() if store in pending.incoming]
+
+    def _review_indexes(self, pending: PreparedExchange) -> None:
+        """Keep queries from using an index whose expression has failed for an incoming row."""
+        for one in pending.live():
+            review_table(self._database, one.store, ())
 
     def progress(self, operation: str) -> Progress | None:
         """The progress of an operation between `prepare` and the end of `finish`."""
@@ -236,6 +243,8 @@ class Exchange:
             raise
         if installation is not None:
             yield from self._install(installation)
+            with self._database.commit_lock:
+                self._review_indexes(pending)
             yield from self._release(pending)
             with self._database.commit_lock:
                 self._drop(operation)
@@ -251,6 +260,7 @@ class Exchange:
         database = self._database
         if not pending.is_large:
             self._publish(pending)
+            self._review_indexes(pending)
             self._write_end(operation, pending)
             self._drop(operation)
             return None

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from itertools import repeat
 
+from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -45,8 +46,9 @@ def check_constraints(pending: PreparedExchange, links: ForeignKeyGraph) -> Step
 
 def _check_index(pending: PreparedExchange, index: Index, incoming: Incoming) -> Steps[None]:
     store, writes = index.store, incoming.writes
+    value_of = index.stored_value_of if isinstance(index, ComputedIndex) and index.is_lenient else index.verify
     for _, rows in incoming.batches():
-        values = list(map(index.verify, filter(None, rows)))
+        values = list(map(value_of, filter(None, rows)))
         if index.unique:
             reserved = pending.reservations_in(store)
             wanted = [(index.name, value) for value in values if not index.is_null(value)]

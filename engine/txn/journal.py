@@ -1,6 +1,7 @@
 """The undo journal of a transaction. A statement's start, a savepoint and an exception block are positions in it."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from exdbsql.engine.disk.disk import Disk
@@ -36,9 +37,11 @@ class Journal(list[Entry]):
     Attributes:
         spilled: the number of entries on disk, which precede those in the list.
         rollbacks: how often entries were removed.
+        moved: for each buffer that has followed DDL, its replacement and the conversion of writes.
     """
 
     spilled = rollbacks = 0
+    moved: Mapping[Overlay, tuple[Overlay, Callable[[Rows], Mapping[Key, Row | None]]]] = MappingProxyType({})
     _last: _Segment | None = None
 
     @property
@@ -53,6 +56,9 @@ class Journal(list[Entry]):
                 self[:], self.spilled, self._last = last.entries(), last.start, last.earlier
             undo, *arguments = self.pop()
             self.rollbacks += 1
+            while undo is Overlay.restore and arguments[0] in self.moved:
+                overlay, convert = self.moved[arguments[0]]
+                arguments = [overlay, convert(dict.fromkeys(arguments[1])), convert(arguments[2])]
             undo(*arguments)
 
     def writes_since(self, position: int) -> Iterator[tuple[Overlay, Rows, Rows]]:

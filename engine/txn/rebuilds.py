@@ -33,10 +33,11 @@ from exdbsql.schema.base.overrides import active_overrides, overriding
 from exdbsql.schema.changes.relabelling import key_relabelling
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexColumn, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.table import REPLICATED, IndexColumn, IndexDef, Table, UniqueKey
 from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION, UNIQUE_VIOLATION
 from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.wider_types import includes
 
 RowChange = Callable[[Row], Row]
 
@@ -97,13 +98,15 @@ def _index_recipe(table: Table, definition: IndexDef, dictionary: Dictionary) ->
     )
 
 
-def same_key(before: Table, after: Table) -> bool:
+def same_key(before: Table, after: Table, *, or_wider: bool = False) -> bool:
     """Whether rows keep their keys: the same columns, by name and type, or hidden row ids in both."""
     if before.primary_key is None or after.primary_key is None:
         return before.primary_key is None and after.primary_key is None
     old = [before.columns[at].type for at in before.key_positions]
     new = [after.columns[at].type for at in after.key_positions]
-    return len(old) == len(new) and all(a == b or has_labels_of(b, a) for a, b in zip(old, new, strict=True))
+    return len(old) == len(new) and all(
+        a == b or has_labels_of(b, a) or (or_wider and includes(b, a)) for a, b in zip(old, new, strict=True)
+    )
 
 
 def has_labels_of(new: SqlType, old: SqlType) -> bool:
@@ -216,12 +219,12 @@ def key_change(old: TableStore, store: TableStore) -> Callable[[Key], Key] | Non
     """The function that gives a key of `old` its form in `store`. None if the keys stay as they are, or are all new."""
     if loses_key(old, store):
         return row_id_of_key
-    return key_relabelling(old.definition, store.definition) if same_key(old.definition, store.definition) else None
+    return key_relabelling(old.definition, store.definition) if takes_writes(old, store) else None
 
 
 def takes_writes(old: TableStore, store: TableStore) -> bool:
     """Whether `moved_writes` can tell which rows of `store` the pending writes to `old` mean."""
-    return same_key(old.definition, store.definition) or loses_key(old, store)
+    return same_key(old.definition, store.definition, or_wider=old.kind is not REPLICATED) or loses_key(old, store)
 
 
 def moved_writes(

@@ -39,6 +39,8 @@ def lock_rows(
     if not keys or not txn.is_shared(store):
         return {}
     txn.locker.lock([(rows_of(store), keys, mode)])
+    if store.successor is not None:  # The previous holder may have committed there.
+        raise constraints.altered_table_conflict(store.name)
     if store.changed_at <= snapshot:
         return {}
     changed = changed_rows(txn, store, keys, mode, snapshot)

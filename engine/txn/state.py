@@ -84,6 +84,7 @@ class EngineState:
         hurry_installation: completes that installation, unless it has not changed a row yet.
         state_replaced_at: the version of the last snapshot installation, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
+        altered_at, own_ddl_at: in a cluster, the versions of the last DDL on a node-local table, and of this node's.
         sends_keys: whether the cluster's feature level lets entries carry index keys and the origins of moved rows.
         rehearsals: the builds that wait for their commits, by key.
         recent: the changes committed while a SERIALIZABLE transaction was open.
@@ -91,7 +92,7 @@ class EngineState:
         redo: logs changes before they are published; None if the database is not durable.
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
         on_discarded: called with rows and indexes that no new snapshot can read. It must not block.
-        on_doubtful_rows: called with definitions and node-local rows, before a snapshot may change or discard these.
+        on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
         records_layouts: whether DDL maintains the dictionary's row layouts, which need feature level 3.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
         before_ddl: called before each DDL statement on permanent objects.
@@ -121,7 +122,7 @@ class EngineState:
         self.code = SchemaCode({}, NO_LINKS)
         self.sequences = SequenceValues()
         self.sequence_log: SequenceLog | None = None
-        self.rebuilt_at = 0
+        self.rebuilt_at = self.altered_at = self.own_ddl_at = 0
         self.rehearsals: dict[bytes, Builds] = {}
         self.head: tuple[int, int] = (0, 0)
         self.snapshots = SnapshotRegistry()

@@ -473,30 +473,36 @@ class Transaction(Reads):
         if self.takes_locks:
             self.locker.settle()  # The checks of queued locks compare with the present snapshot.
         if not (self.has_writes or self.emptied):  # always so under SERIALIZABLE, whose snapshot takes the lock
-            self._move_snapshot()
+            self.move_snapshot()
             return
         with database.commit_lock:  # no commit may slip in between the check and the new snapshot
             if self.catalog is not None or self.emptied:
                 copied = (*(() if self.catalog is None else self.catalog.origins), *self.replaced_tables())
                 if any(origin.dropped or origin.changed_at > snapshot for origin in copied):
                     return
-            for store, overlay in self.by_table.items():
-                if (store.dropped or store.renamed_at > snapshot) and overlay.writes:
-                    raise constraints.missing_table_conflict(store.name)
-                if store.changed_at > snapshot:
-                    for key in changed_among(store, snapshot, overlay.writes):
-                        if not self._has_read_newest(store, key):
-                            raise constraints.write_conflict(store, key, None)
-                    if store.checked_indexes and (  # locked values are left to the commit
-                        self.catalog or (not self.takes_locks and constraints.may_collide(overlay, snapshot))
-                    ):
-                        constraints.check_still_unique(overlay, self.deferral.deferred_of(store))
-            self._move_snapshot()
+            for overlay in self.by_table.values():
+                self.check_writes(overlay)
+            self.move_snapshot()
+
+    def check_writes(self, overlay: Overlay, allows_rename: bool = False) -> None:
+        """Raise the ConflictError of `refresh` for one table. The caller holds the commit lock."""
+        store, snapshot = overlay.store, self.snapshot
+        if (store.dropped or (store.renamed_at > snapshot and not allows_rename)) and overlay.writes:
+            raise constraints.missing_table_conflict(store.name)
+        if store.changed_at > snapshot:
+            for key in changed_among(store, snapshot, overlay.writes):
+                if not self._has_read_newest(store, key):
+                    raise constraints.write_conflict(store, key, None)
+            if store.checked_indexes and (  # locked values are left to the commit
+                self.catalog or (not self.takes_locks and constraints.may_collide(overlay, snapshot))
+            ):
+                constraints.check_still_unique(overlay, self.deferral.deferred_of(store))
 
     def _has_read_newest(self, store: TableStore, key: Key) -> bool:
         return self.newer_rows is not None and self.newer_rows.get((store, key), ()) == store.newest(key)
 
-    def _move_snapshot(self) -> None:
+    def move_snapshot(self) -> None:
+        """Take the newest snapshot. The caller has checked the writes."""
         snapshots, self.newer_rows = self._database.snapshots, None
         if self.has_one_snapshot:
             self.has_one_snapshot, self.first_snapshot = False, self.snapshot

@@ -28,6 +28,7 @@ class _StatusCollector(Collector):
         self._sessions(status)
         if status.cluster is not None:
             self._cluster(status.cluster)
+            self._add("discarded_files", len(status.discarded_files), "Files with discarded rows in state_dir.")
         if status.backup is not None:
             self._backup(status.backup)
         for exchange in status.exchanges:

@@ -94,6 +94,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         memory_limit=database.engine.memory_limit,
         table_budget=database.engine.placement.budget,
         disk=_disk(database.engine.disk),
+        discarded_files=() if database.replication is None else database.replication.saved_scripts(),
         cluster=cluster,
         tables=tuple(_tables(database, user)) if tables else (),
         connections=ConnectionStatus(

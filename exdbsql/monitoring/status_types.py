@@ -179,6 +179,7 @@ class Status:
         exchanges: the scheduled exchanges.
         table_budget: the bytes beyond which tables move to disk, or None if the database is not durable.
         disk: None until something is on disk.
+        discarded_files: the names of the scripts with discarded rows in `state_dir`.
     """
 
     database: str
@@ -199,3 +200,4 @@ class Status:
     exchanges: tuple[ExchangeStatus, ...] = ()
     table_budget: int | None = None
     disk: DiskStatus | None = None
+    discarded_files: tuple[str, ...] = ()

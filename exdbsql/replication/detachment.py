@@ -9,7 +9,7 @@ holds the rows until then.
 DDL is refused while detached, because table numbers must be equal on all nodes.
 """
 
-from collections.abc import Iterable, Iterator, MutableMapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, MutableMapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain, compress
 from pathlib import Path
@@ -34,6 +34,7 @@ from exdbsql.engine.txn.rebuilds import RowChange, takes_writes
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.discarded_rows import report_doubtful, write_script
 from exdbsql.replication.local_changes import LocalChange, StreamedChanges, list_of, script_of
+from exdbsql.replication.unshipped_rows import Receivers, save_unshipped
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.locks import new_lock
@@ -158,10 +159,12 @@ class KeptTables:
 
     Attributes:
         save_folder: receives the rows that have no exact conversion. If None, they are only reported.
+        peers: tells which rows of a dropped table have been shipped.
     """
 
     def __init__(self, engine: Engine) -> None:
         self.save_folder: Path | None = None
+        self.peers: Callable[[], Receivers] = lambda: Receivers((), {})
         self._engine = engine
         self._kept: list[_SetAside] = []  # the newest first; there are several if a replay starts again
         engine.on_doubtful_rows = self._report
@@ -262,7 +265,10 @@ class KeptTables:
         self._kept.remove(aside)
 
     def _report(self, definitions: Dictionary, doubtful: list[DoubtfulRows]) -> None:
-        report_doubtful(self.save_folder, definitions, doubtful)
+        dropped = [one for one in doubtful if one.fate == "dropped"]
+        if dropped and self.save_folder is not None:
+            save_unshipped(self.save_folder, self._engine.node_id, self.peers(), definitions, dropped)
+        report_doubtful(self.save_folder, definitions, [one for one in doubtful if one.fate != "dropped"])
 
     def _move_commits(
         self, commits: Iterable[PreparedCommit], old: TableStore, store: TableStore, change: RowChange | None

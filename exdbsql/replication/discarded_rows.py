@@ -11,6 +11,7 @@ A node may discard:
 import logging
 import time
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from itertools import chain
 from pathlib import Path
 from typing import Final
@@ -110,14 +111,14 @@ def report_doubtful(folder: Path | None, definitions: Dictionary, doubtful: list
     changing, path = [one for one in doubtful if one.fate != "kept"], None
     if changing and folder is not None:
         path = write_script(folder, "rows", _script_of_doubtful(changing, definitions), "LOCAL and DISTRIBUTED tables")
-    for store, fate, writes in doubtful:
+    for store, fate, writes, _ in doubtful:
         where = "kept" if fate == "kept" else "not saved" if path is None else f"saved in {path}"
         name, count = without_prefixes(store.name) or store.definition.id, len(writes or ()) or store.count()
         log.warning("table %s %s: %d original %s rows are %s", name, _OUTCOMES[fate], count, store.kind.value, where)
 
 
 def _script_of_doubtful(doubtful: list[DoubtfulRows], definitions: Dictionary) -> Iterator[str]:
-    for store, _, writes in doubtful:
+    for store, _, writes, _ in doubtful:
         for key, row in (writes or {}).items():
             if store.name == UNKNOWN_TABLE or (row is None and store.newest(key) is None):
                 yield f"-- Table {store.name or store.definition.id!r}, key {key!r}: {row or 'deleted'!r}"
@@ -125,7 +126,7 @@ def _script_of_doubtful(doubtful: list[DoubtfulRows], definitions: Dictionary) -
 
 
 def _doubtful_changes(doubtful: list[DoubtfulRows]) -> Iterator[LocalChange]:
-    for store, _, writes in doubtful:
+    for store, _, writes, _ in doubtful:
         if writes is None:
             yield from _all_rows(store)
         elif store.name != UNKNOWN_TABLE:
@@ -149,17 +150,12 @@ def write_script(folder: Path, what: str, statements: Iterable[str], tables: str
     Raises:
         OperationalError: the file system refuses (58030).
     """
-    moment = time.strftime("%Y-%m-%dT%H%M%S", time.gmtime())
+    moment = timestamp()
     try:
         make_folder(folder)
         path = _unused(folder, f"discarded-{what.replace(' ', '-')}-{moment}")
-        path.touch(0o600, exist_ok=False)
-        with path.open("w", encoding="utf-8", errors="surrogatepass") as file:  # a text may have half of a pair
-            file.write(f"-- The {what} of {tables} that this node discarded when it joined, {moment} UTC.\n")
-            file.writelines(f"{statement}\n" for statement in statements)
-            file.flush()
-            sync_file(file.fileno())
-        sync_folder(folder)
+        head = f"-- The {what} of {tables} that this node discarded when it joined, {moment} UTC."
+        write_durably(path, chain([head], statements))
     except OSError as error:
         raise OperationalError(
             f"the data to be discarded cannot be saved in {folder}: {error}",
@@ -169,9 +165,39 @@ def write_script(folder: Path, what: str, statements: Iterable[str], tables: str
     return path
 
 
+def timestamp() -> str:
+    """The present time in UTC, for the name of a script."""
+    return time.strftime("%Y-%m-%dT%H%M%S", time.gmtime())
+
+
+def write_durably(path: Path, lines: Iterable[str]) -> None:
+    """Create or replace a private file atomically. Raises OSError."""
+    make_folder(path.parent)
+    unfinished = path.with_suffix(".tmp")
+    unfinished.touch(0o600)
+    try:
+        with unfinished.open("w", encoding="utf-8", errors="surrogatepass") as file:  # a text may have half of a pair
+            file.writelines(f"{line}\n" for line in lines)
+            file.flush()
+            sync_file(file.fileno())
+        unfinished.replace(path)
+    finally:
+        unfinished.unlink(missing_ok=True)
+    sync_folder(path.parent)
+
+
+def saved_scripts(folder: Path | None) -> tuple[str, ...]:
+    """The names of the scripts that the operator has not removed yet."""
+    return () if folder is None else tuple(sorted(path.name for path in folder.glob("discarded-*.sql")))
+
+
 def _unused(folder: Path, name: str) -> Path:
     numbered = (folder / f"{name}{suffix}.sql" for suffix in _suffixes())
-    return next(path for path in numbered if not path.exists())
+    for path in numbered:
+        with suppress(FileExistsError):  # Nodes may share the folder.
+            path.touch(0o600, exist_ok=False)
+            break
+    return path
 
 
 def _suffixes() -> Iterator[str]:

@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.replication.replay_guards import without_side_effects
 from exdbsql.replication.replay_order import Change, replay_order
-from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_text
+from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_stored, quote_text
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.sql_types import SqlType
@@ -56,13 +56,13 @@ class LocalChange:
             return _insert_of(table, self.after)
         where = _where(table, self.before)
         if self.after is None:
-            return f"DELETE FROM {quote_name(table.name)} WHERE {where};"
+            return f"DELETE FROM {quote_stored(table.name)} WHERE {where};"
         changed = ", ".join(
             f"{quote_name(column.name)} = {literal(new, column.type)}"
             for column, old, new in zip(table.columns, self.before, self.after, strict=True)
             if old != new and column.generated is None
         )
-        return f"UPDATE {quote_name(table.name)} SET {changed} WHERE {where};"
+        return f"UPDATE {quote_stored(table.name)} SET {changed} WHERE {where};"
 
 
 class StreamedChanges:
@@ -80,7 +80,7 @@ def _insert_of(table: Table, row: Row) -> str:
     columns = quote_names(column.name for column, _ in given)
     values = ", ".join(literal(value, column.type) for column, value in given)
     overriding = " OVERRIDING SYSTEM VALUE" if any(column.identity is not None for column, _ in given) else ""
-    return f"INSERT INTO {quote_name(table.name)} ({columns}){overriding} VALUES ({values});"
+    return f"INSERT INTO {quote_stored(table.name)} ({columns}){overriding} VALUES ({values});"
 
 
 def list_of(changes: Iterable[LocalChange], count: int) -> str:
@@ -131,7 +131,10 @@ def _as_rows(changes: Iterable[LocalChange]) -> list[Change]:
 
 def literal(value: Any, kind: SqlType) -> str:
     """A value as SQL that gives the same value of the same type."""
-    return "NULL" if value is None else f"CAST({quote_text(kind.format(value))} AS {kind})"
+    if value is None:
+        return "NULL"
+    name = (kind.element or kind).name
+    return f"CAST({quote_text(kind.format(value))} AS {str(kind).replace(quote_name(name), quote_stored(name))})"
 
 
 def _where(table: Table, row: Row) -> str:
@@ -140,7 +143,7 @@ def _where(table: Table, row: Row) -> str:
     condition = " AND ".join(_is(column, by_name[column]) for column in map(table.column, keys))
     if table.primary_key is not None:
         return condition
-    return f"ctid = (SELECT ctid FROM {quote_name(table.name)} WHERE {condition} LIMIT 1)"
+    return f"ctid = (SELECT ctid FROM {quote_stored(table.name)} WHERE {condition} LIMIT 1)"
 
 
 def _is(column: Column, value: Any) -> str:

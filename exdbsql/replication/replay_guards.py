@@ -7,7 +7,7 @@ also skips the checks of foreign keys, so the script checks them before it commi
 from collections.abc import Iterable, Iterator, Sequence
 
 from exdbsql.replication.replay_order import Change
-from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.identifiers import quote_name, quote_stored, quote_text
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import ONLY_CHECKS, ForeignKey, Table
@@ -31,7 +31,9 @@ def without_side_effects(
     if not has_effects and (is_ordered or not (incoming or outgoing)):
         yield from statements
         return
-    firing = [(quote_name(t.relation), quote_name(t.name), t.firing.upper()) for t in triggers if t.firing != "origin"]
+    firing = [
+        (quote_stored(t.relation), quote_name(t.name), t.firing.upper()) for t in triggers if t.firing != "origin"
+    ]
     yield "BEGIN;"
     yield "SET LOCAL session_replication_role = replica;"
     yield from (f"ALTER TABLE {table} DISABLE TRIGGER {name};" for table, name, _ in firing)
@@ -46,8 +48,8 @@ def _check(child: Table, key: ForeignKey) -> str:
     pairs = list(zip(map(quote_name, key.columns), map(quote_name, key.parent_columns), strict=True))
     is_set = " AND ".join(f"c.{column} IS NOT NULL" for column, _ in pairs)
     is_parent = " AND ".join(f"p.{referenced} = c.{column}" for column, referenced in pairs)
-    parents = f"SELECT 1 FROM {quote_name(key.parent)} p WHERE {is_parent}"
-    orphans = f"SELECT 1 FROM {quote_name(child.name)} c WHERE {is_set} AND NOT EXISTS ({parents})"
+    parents = f"SELECT 1 FROM {quote_stored(key.parent)} p WHERE {is_parent}"
+    orphans = f"SELECT 1 FROM {quote_stored(child.name)} c WHERE {is_set} AND NOT EXISTS ({parents})"
     message = quote_text(f'table "{bare_name(child.name)}" violates foreign key constraint "{bare_name(key.name)}"')
     body = f"BEGIN IF EXISTS ({orphans}) THEN RAISE foreign_key_violation USING MESSAGE = {message}; END IF; END"
     return f"DO {quote_text(body)};"

@@ -37,7 +37,7 @@ from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import commit_ids, early_data
 from exdbsql.replication.detachment import Detachment, KeptTables
-from exdbsql.replication.discarded_rows import DiscardedRows
+from exdbsql.replication.discarded_rows import DiscardedRows, saved_scripts
 from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
 from exdbsql.replication.logged_sequences import LoggedSequences
 from exdbsql.replication.node_interface import Node
@@ -55,6 +55,7 @@ from exdbsql.replication.state_machine import (
     transaction_command,
     with_notifications,
 )
+from exdbsql.replication.unshipped_rows import Receivers
 from exdbsql.schema.errors import (
     ClusterError,
     CommitOutcomeUnknownError,
@@ -139,7 +140,6 @@ class Replication:
         node: Node,
         *,
         detached: bool = False,
-        save_folder: pathlib.Path | None = None,
         send_early: bool = False,
         awaits_seed: bool = False,
     ) -> None:
@@ -148,13 +148,11 @@ class Replication:
         Args:
             node: the node.
             detached: it starts outside of its cluster.
-            save_folder: where to save what the node gives up when it joins.
             send_early: send rows of large transactions while they run.
             awaits_seed: the log on the disk does not have the seed rows yet.
         """
         self.node = self._stages.node = node
         self._send_early(send_early)
-        self._save_folder = self._kept.save_folder = save_folder
         if self.storage is not None:
             self.is_ready = self.storage.has_log and not (awaits_seed or self.has_diverged)
             self.storage.start(detached=detached)
@@ -166,6 +164,21 @@ class Replication:
         if detached:
             self._has_former_changes = self.storage is not None and self.storage.has_detached_changes
             self._set_detachment(Detachment(self._engine))
+
+    def save_rows_in(self, folder: pathlib.Path, voters: set[int]) -> None:
+        """Choose the folder for discarded rows, before recovery applies DDL. `voters` counts until `attach_node`."""
+
+        def receivers() -> Receivers:
+            if self.node is None:
+                return Receivers(voters, {})
+            return Receivers(self.node.exchange.voters(), self.node.exchange.announced())
+
+        self._save_folder = self._kept.save_folder = folder
+        self._kept.peers = receivers
+
+    def saved_scripts(self) -> tuple[str, ...]:
+        """The names of the files with discarded rows in the node's `state_dir`."""
+        return saved_scripts(self._save_folder)
 
     def _save_for_another(self, another: bool) -> None:
         """The node was outside of its cluster when it ended, and joins. Where that is another cluster, nobody else may have its rows."""

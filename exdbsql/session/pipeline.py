@@ -35,6 +35,7 @@ from exdbsql.session.transactions.attempts import retry
 from exdbsql.session.transactions.commits import Committer
 from exdbsql.session.transactions.consistency import Consistency
 from exdbsql.session.transactions.read_committed import Call, follow, kept_rows, log_read, run_logged
+from exdbsql.session.transactions.statement_restart import run_restartable
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities, match_savepoint
 
@@ -304,7 +305,9 @@ class Pipeline:
             if transaction.catalog is not None:
                 transaction.note_reads(planned.read_tables)
             if transaction.snapshot < self._engine.rebuilt_at:
-                transaction.check_tables(planned.tables)
+                self._check_tables(planned, transaction)
+            if self._in_cluster and planned.may_change_node_local and type(values) is not range:  # not for COPY
+                in_context = partial(run_restartable, block, planned, in_context)
             if transaction.log is None:
                 outcome = in_context(call, transaction, values)
             else:
@@ -337,6 +340,14 @@ class Pipeline:
             raise conflict
         self._before_snapshot(planned)
         return self._execute_alone(planned, call, values, in_context, conflicts)
+
+    def _check_tables(self, planned: PlannedStatement, transaction: Transaction) -> None:
+        """Under READ COMMITTED, start over if DDL on a node-local table has come just after the snapshot."""
+        is_late = transaction.snapshot < self._engine.altered_at and transaction.isolation == READ_COMMITTED
+        if is_late and not (transaction.catalog or transaction.emptied):
+            self._locks.settle()
+            self._await_replaced_tables(planned, transaction)
+        transaction.check_tables(planned.tables)
 
     def _await_replaced_tables(self, planned: PlannedStatement, transaction: Transaction) -> None:
         """Start over after a commit that has installed one of the statement's tables, but not yet its rows."""

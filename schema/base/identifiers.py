@@ -11,7 +11,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.stored_names import SEPARATOR, bare_name, schema_of, sibling_name
+from exdbsql.schema.base.stored_names import SEPARATOR, bare_name, schema_of, sibling_name, split_name
 from exdbsql.schema.errors import ProgrammingError
 
 MAX_NAME_BYTES: Final = 63
@@ -99,6 +99,11 @@ def quote_name(name: str) -> str:
     if _PLAIN.fullmatch(name) and name not in RESERVED_WORDS:
         return name
     return '"' + name.replace('"', '""') + '"'
+
+
+def quote_stored(stored: str) -> str:
+    """A stored name as SQL text for a client, with its schema and database unless these are the defaults."""
+    return ".".join(map(quote_name, filter(None, split_name(stored)))) if SEPARATOR in stored else quote_name(stored)
 
 
 def quote_names(names: Iterable[str]) -> str:

@@ -54,6 +54,8 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         yield "On disk", f"{_size(disk['file_bytes'])}, cache {_size(disk['cache_bytes'])}{rate}"
     if status["backup"] is not None:
         yield "Last backup", _backup(status["backup"])
+    for name in status.get("discarded_files", ()):
+        yield "Discarded", f"rows are saved in {name}; remove the file when you have checked it"
 
 
 def _backup(backup: Document) -> str:

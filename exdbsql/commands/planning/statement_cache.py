@@ -97,6 +97,7 @@ class PlannedStatement:
         tables: names of the tables that it touches.
         uses_replicated: whether it touches a replicated table.
         writes_replicated: whether it changes one.
+        may_change_node_local: whether it changes or locks LOCAL or DISTRIBUTED rows, or writes only through routines.
         writes_temporary: whether it changes a temporary table.
     """
 
@@ -111,6 +112,7 @@ class PlannedStatement:
         "is_call",
         "is_short",
         "literals",
+        "may_change_node_local",
         "read",
         "run",
         "shape",
@@ -156,6 +158,9 @@ class PlannedStatement:
         self.is_call = statement.kind in ("call", "do")
         self.writes_temporary = written is not None and dictionary.tables[written].is_temporary
         self.writes_replicated = written is not None and dictionary.tables[written].kind is TableKind.REPLICATED
+        self.may_change_node_local = (self.writes or self.changes_rows) and not (
+            self.writes_replicated or self.writes_temporary
+        )
 
     def spool(self, transaction: Transaction, values: tuple[Any, ...]) -> Any:
         """Like `run`, but a large result from tables on disk is a `RowFile`."""

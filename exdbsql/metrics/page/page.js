@@ -53,7 +53,7 @@ function showStatus(status) {
   drawCharts();
 }
 
-function* notices({ ready, why_not_ready, cluster, backup, exchanges }) {
+function* notices({ ready, why_not_ready, cluster, backup, exchanges, discarded_files }) {
   const offline = cluster?.members.filter((member) => member.state === "offline") ?? [];
   if (!ready) {
     const detail = cluster?.waits_for ? `It waits for ${cluster.waits_for}.` : "";
@@ -62,6 +62,9 @@ function* notices({ ready, why_not_ready, cluster, backup, exchanges }) {
     const ids = offline.map((member) => member.node_id).join(", ");
     const subject = offline.length === 1 ? `Node ${ids} is` : `Nodes ${ids} are`;
     yield notice("warn", `${subject} offline.`, "The cluster has a quorum and accepts writes.");
+  }
+  if (discarded_files?.length) {
+    yield notice("warn", "This node has discarded rows.", `Check and remove ${discarded_files.join(", ")} in its state_dir.`);
   }
   if (backupHasFailed(backup)) {
     yield notice("warn", `The backup at ${time(backup.last_failure)} failed.`, capitalized(backup.last_error ?? ""));

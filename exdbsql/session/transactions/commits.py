@@ -28,7 +28,7 @@ from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transactions.attempts import retry
 from exdbsql.session.transactions.consistency import Consistency
-from exdbsql.session.transactions.read_committed import replay
+from exdbsql.session.transactions.read_committed import refresh, replay
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 
@@ -235,7 +235,7 @@ class Committer:
         temporary = self._block.temporary
         before = temporary.catalog
         if transaction.position < self._engine.head[1] - WINDOW // 2 and transaction.isolation == READ_COMMITTED:
-            transaction.refresh()  # certification would find the snapshot too old
+            refresh(self._block, transaction)  # certification would find the snapshot too old
         try:
             if self._locks.notifications.pending:
                 temporary.commit(transaction, self._commit_notifying)

@@ -35,6 +35,7 @@ from exdbsql.common.statement_arguments import sendable
 from exdbsql.engine.mvcc.catalog import definitions_in_force
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.deferral import Deferral
+from exdbsql.engine.txn.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError
@@ -107,7 +108,7 @@ def _attempt(block: TransactionBlock, planned: PlannedStatement, call: Call, val
     try:
         outcome = call(transaction, values)
         if planned.writes:
-            transaction.refresh()
+            refresh(block, transaction)
     finally:
         session.statement = None
     only_reads = not outcome and planned.shape.kind in ("UPDATE", "DELETE") and not planned.statement.calls_routines
@@ -149,11 +150,22 @@ def _note(transaction: Transaction, entry: _Entry) -> None:
         transaction.log.append(entry._replace(outcome=[*entry.outcome]) if len(entry.outcome) <= MAX_ROWS else None)
 
 
+def refresh(block: TransactionBlock, transaction: Transaction) -> None:
+    """`Transaction.refresh` between statements. Unfinished cursors and deferred triggers need the former tables."""
+    try:
+        transaction.refresh()
+    except ConflictError:
+        is_reading = any(cursor.rows.is_pending and not cursor.held for cursor in block.cursors.values())
+        if is_reading or transaction.deferred_events is not None or not must_follow(transaction):
+            raise
+        follow_remote_ddl(transaction)
+
+
 def follow(block: TransactionBlock) -> None:
     """Take a new snapshot for the next statement. Errors are those of `replay`."""
     transaction = block.transaction or block.enter()
     try:
-        transaction.refresh()
+        refresh(block, transaction)
     except ConflictError as conflict:
         block.locks.lost(transaction, conflict)
         replay(block, conflict)

@@ -99,7 +99,8 @@ class DurableMachine(ExchangeMachine):
     def attach(self, replica: Replica, folder: Path) -> None:
         """The replica has done again what was saved of the log."""
         self.node = SimulatedNode(replica, lambda _: self._counted.begin_anew(self._first_state, lambda: None))
-        self.replication.attach_node(cast(Node, self.node), save_folder=folder)
+        self.replication.save_rows_in(folder, set())
+        self.replication.attach_node(cast(Node, self.node))
         self._hear_outcomes(replica)
 
     def _hear_outcomes(self, replica: Replica) -> None:

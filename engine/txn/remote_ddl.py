@@ -1,0 +1,95 @@
+"""Carries an open READ COMMITTED transaction across another node's DDL on the node-local tables that it has written.
+
+No lock can make that DDL wait, because this node may have been offline when it committed. Its outcome depends on no row.
+The transaction's earlier statements therefore count as preceding it, and their writes are converted like committed rows.
+
+DDL of this node is excluded, because its transaction may have copied this node's rows.
+"""
+
+from collections.abc import Iterator
+from functools import partial
+
+from exdbsql.engine.mvcc.batches import batches_of
+from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.rebuilds import RowChange, key_change, moved_writes
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
+from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.types.codec import pack
+
+
+def must_follow(txn: Transaction) -> bool:
+    """Whether remote DDL has altered a table that the transaction has written, and `follow_remote_ddl` can help."""
+    database = txn._database
+    return (
+        database.own_ddl_at <= txn.snapshot < database.altered_at
+        and txn.isolation == READ_COMMITTED
+        and database.in_cluster
+        and not (txn.catalog or txn.emptied or txn.waivers)
+        and any(_is_altered(one.store, txn.snapshot) for one in txn.overlays)
+    )
+
+
+def follow_remote_ddl(txn: Transaction) -> None:
+    """Take a new snapshot and convert the writes. No statement or cursor of the transaction may be running.
+
+    Raises:
+        ConflictError: as `Transaction.refresh`. The transaction is unchanged then.
+    """
+    if txn.takes_locks:
+        txn.locker.settle()
+    with txn._database.commit_lock:
+        may_follow, replaced = must_follow(txn), []
+        for overlay in txn.overlays:
+            is_followed = may_follow and overlay.store.kind is not REPLICATED
+            if is_followed and overlay.store.successor is not None:
+                _check_unchanged(txn, overlay)
+                replaced.append(overlay.store)
+            else:
+                txn.check_writes(overlay, allows_rename=is_followed)
+        for store in replaced:
+            for step in _replacements(store):
+                _move(txn, *step)
+        txn.move_snapshot()
+
+
+def _is_altered(store: TableStore, snapshot: int) -> bool:
+    return store.kind is not REPLICATED and (store.successor is not None or store.renamed_at > snapshot)
+
+
+def _replacements(store: TableStore) -> Iterator[tuple[TableStore, TableStore, RowChange | None]]:
+    while store.successor is not None:
+        yield store, *store.successor
+        store = store.successor[0]
+
+
+def _check_unchanged(txn: Transaction, overlay: Overlay) -> None:
+    """The replacements lack the row versions since the snapshot, so the rows themselves are compared."""
+    store, steps = overlay.store, list(_replacements(overlay.store))
+    newest = steps[-1][1]
+    if newest.dropped or any(
+        new in txn.by_table or (store in txn.origins and key_change(old, new)) for old, new, _ in steps
+    ):
+        raise constraints.missing_table_conflict(store.name)
+    for batch in batches_of(overlay.writes):
+        seen = dict(zip(batch, store.get_many(batch, txn.snapshot), strict=True))
+        for old, new, change in steps:
+            seen = dict(moved_writes(old, new, seen, change))
+        for (key, row), now in zip(seen.items(), newest.get_many(seen), strict=True):
+            if row is not now and pack(row) != pack(now):
+                raise constraints.write_conflict(newest, key, None)
+
+
+def _move(txn: Transaction, old: TableStore, new: TableStore, change: RowChange | None) -> None:
+    convert = partial(moved_writes, old, new, change=change)
+    former, moved = txn.by_table[old], Overlay(new)
+    moved.writes = convert(former.writes)  # type: ignore[assignment]  # the class of the writes stays
+    moved.size, moved.measured = former.size, former.measured
+    if txn.journal is not None:
+        txn.journal.moved = {**txn.journal.moved, former: (moved, convert)}
+    txn.by_table[new] = moved
+    del txn.by_table[old]
+    if old in txn.origins:
+        txn.origins = {**txn.origins, new: txn.origins[old]}

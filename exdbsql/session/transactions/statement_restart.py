@@ -1,0 +1,46 @@
+"""Runs a READ COMMITTED statement again if another node's DDL has altered a node-local table while it ran.
+
+Table locks prevent this for replicated tables. :mod:`exdbsql.engine.txn.remote_ddl` handles DDL between statements.
+"""
+
+from collections.abc import Callable
+from typing import Any
+
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
+from exdbsql.schema.errors import ConflictError, IntegrityError
+from exdbsql.session.transactions.transaction_block import TransactionBlock
+
+
+def run_restartable(
+    block: TransactionBlock, planned: PlannedStatement, run: Callable[..., Any], *arguments: Any
+) -> Any:
+    """Return ``run(*arguments)``, or undo the statement and raise DefinitionsChanged."""
+    transaction = block.enter()
+    if transaction.isolation != READ_COMMITTED or transaction.catalog is not None or transaction.emptied:
+        return run(*arguments)
+    engine, snapshot, journal = transaction._database, transaction.snapshot, transaction.journal
+    start = block.savepoint(transaction)
+    try:
+        outcome = run(*arguments)
+    except (ConflictError, IntegrityError):
+        if not _is_overtaken(block, transaction, snapshot):
+            raise
+    else:
+        if engine.altered_at <= snapshot or not (planned.writes and _is_overtaken(block, transaction, snapshot)):
+            if journal is None and type(outcome) in (int, list) and not block.cursors:
+                transaction.journal = None  # Nothing has a position in it.
+            return outcome
+    block.go_back(transaction, start)
+    block.locks.undo_effects()
+    if transaction.log is not None:
+        del transaction.log[start.statements :]
+    raise DefinitionsChanged
+
+
+def _is_overtaken(block: TransactionBlock, transaction: Transaction, snapshot: int) -> bool:
+    engine = transaction._database
+    with engine.commit_lock:  # waits for the end of the installation
+        is_overtaken = engine.own_ddl_at <= snapshot < engine.altered_at
+    return is_overtaken and block.transaction is transaction and not block.locks.has_lost_locks

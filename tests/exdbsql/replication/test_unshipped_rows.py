@@ -1,0 +1,81 @@
+"""A hub drops a DISTRIBUTED table of which a durable site has unshipped rows."""
+
+import json
+
+import pytest
+
+from waiting import eventually
+
+from .. import real_nodes
+from .random_migrations import run
+
+
+@pytest.fixture
+def pair(tmp_path):
+    with real_nodes.nodes(tmp_path, (1, 0), is_disk=True) as nodes:
+        yield nodes
+
+
+def files(nodes, node_id):
+    (status,) = nodes.connect(node_id).execute("SELECT exdb_status()::text").fetchone()
+    return [nodes.folder / str(node_id) / name for name in json.loads(status)["discarded_files"]]
+
+
+def wait_for_site(nodes):
+    hub, site = (nodes.databases[one].engine for one in (0, 1))
+    eventually(lambda: site.dictionary.version == hub.dictionary.version, "the site applies the DDL")
+
+
+def restart_site(nodes):
+    nodes.crash(1)
+    nodes.start(1)
+    nodes.ready()
+    wait_for_site(nodes)
+
+
+def test_only_unshipped_rows_are_saved_and_only_once(pair):
+    hub, site = pair.connect(0), pair.connect(1)
+    run(hub, "INSERT INTO x VALUES ('of the hub', 0); SCATTER x TO 1; SHOW UNSHIPPED")
+    run(site, "INSERT INTO x VALUES ('shipped', 1); SCATTER x TO 0; INSERT INTO x VALUES ('late', 2); SHOW UNSHIPPED")
+    eventually(lambda: all(any(map(len, pair.node(one).exchange.announced().values())) for one in (0, 1)), "vectors")
+    run(hub, "DROP TABLE x; CREATE DISTRIBUTED TABLE x (id text PRIMARY KEY, v integer)")
+    wait_for_site(pair)
+    restart_site(pair)
+    (saved,) = files(pair, 1)
+    hub.execute(saved.read_text())
+    assert hub.execute("TABLE x").fetchall() == [("late", 2)] and not files(pair, 0)
+    saved.unlink()
+    restart_site(pair)
+    assert not files(pair, 1)
+
+
+def test_an_absent_site_saves_the_rows_of_a_dropped_database(pair):
+    def create():
+        pair.connect(0).execute("CREATE DATABASE shop")
+        con = pair.databases[0].connect(database="shop")
+        run(con, "CREATE TYPE mood AS ENUM ('ok'); CREATE DISTRIBUTED TABLE r (id int, m mood[]); COMMIT")
+        return con
+
+    create().close()
+    wait_for_site(pair)
+    run(pair.databases[1].connect(database="shop"), "INSERT INTO r VALUES (1, '{ok}'); COMMIT")
+    pair.crash(1)
+    pair.connect(0).execute("DROP DATABASE shop")
+    pair.start(1)
+    wait_for_site(pair)
+    (saved,) = files(pair, 1)
+    con = create()
+    con.execute(saved.read_text())
+    assert con.execute("SELECT r::text FROM r").fetchall() == [("(1,{ok})",)]
+
+
+def test_a_site_that_cannot_save_stops_and_saves_after_its_restart(pair):
+    pair.connect(1).execute("INSERT INTO x VALUES ('late', 2)")
+    obstacle = pair.folder / "1" / "handled-drops-1"
+    obstacle.mkdir()
+    pair.connect(0).execute("DROP TABLE x")
+    eventually(lambda: 1 in pair.errors, "the site stops")
+    obstacle.rmdir()
+    restart_site(pair)
+    (saved,) = files(pair, 1)
+    assert "'late'" in saved.read_text()
