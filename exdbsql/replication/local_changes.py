@@ -15,6 +15,7 @@ from exdbsql.engine.txn.constraints import key_text
 from exdbsql.replication.replay_guards import without_side_effects
 from exdbsql.replication.replay_order import Change, replay_order
 from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_stored, quote_text
+from exdbsql.schema.base.stored_names import split_name, stored_name
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.sql_types import SqlType
@@ -134,7 +135,8 @@ def literal(value: Any, kind: SqlType) -> str:
     if value is None:
         return "NULL"
     name = (kind.element or kind).name
-    return f"CAST({quote_text(kind.format(value))} AS {str(kind).replace(quote_name(name), quote_stored(name))})"
+    qualified = quote_stored(stored_name("", *split_name(name)[1:]))  # The name of a type takes no database.
+    return f"CAST({quote_text(kind.format(value))} AS {str(kind).replace(quote_name(name), qualified)})"
 
 
 def _where(table: Table, row: Row) -> str:
