@@ -29,7 +29,7 @@ from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatem
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded, expanded_column
 from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.table import Check, Column, Table
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY, DateStyle
@@ -180,8 +180,15 @@ def _first_value(column: Column) -> str:
     return expanded_column(column).default or "NULL"
 
 
-def first_values(before: Dictionary, old: Table, made: Dictionary, new: Table, transaction: object = None) -> Row:
-    """Evaluate the defaults of the added columns, and check them against these columns' own constraints.
+def first_values(
+    before: Dictionary,
+    old: Table,
+    made: Dictionary,
+    new: Table,
+    transaction: object = None,
+    checks: tuple[Check, ...] = (),
+) -> Row:
+    """Evaluate the defaults of the added columns, and check them against these columns' own constraints and `checks`.
 
     Raises:
         IntegrityError: 23502, 23514.
@@ -190,7 +197,7 @@ def first_values(before: Dictionary, old: Table, made: Dictionary, new: Table, t
     added = tuple(column for column in new.columns if not old.has_column(column.name))
     parts: list[tuple[str | int, SqlType]] = [(_first_value(column), column.type) for column in added]
     values = compiler().change_function(old, Definitions(before, _NO_TABLES), parts, [column.name for column in added])
-    alone = replace(new, columns=added, primary_key=None, uniques=(), checks=(), foreign_keys=())
+    alone = replace(new, columns=added, primary_key=None, uniques=(), checks=checks, foreign_keys=())
     accepted = compiler().row_functions(alone, Definitions(made, _NO_TABLES)).accepted
 
     def first_row(row: Row) -> Row:

@@ -72,7 +72,7 @@ from exdbsql.schema.model.ddl_statements import (
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.table import REPLICATED, ForeignKey, IndexDef, Table
+from exdbsql.schema.model.table import REPLICATED, Check, ForeignKey, IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.wider_types import includes, relaxes_limit
 
@@ -97,7 +97,7 @@ class Action:
         rows_differ: other nodes have other rows, so no row may decide the outcome.
         base: the dictionary of the committed tables.
         has_layouts: the database has feature level 3.
-        restored_keys: the foreign keys of `new` that hold for the committed rows of all nodes.
+        proven_keys: the foreign keys of `new` that hold for the committed rows of all nodes.
     """
 
     statement: DdlStatement
@@ -109,7 +109,7 @@ class Action:
     rows_differ: bool
     base: Dictionary
     has_layouts: bool
-    restored_keys: tuple[ForeignKey, ...] = ()
+    proven_keys: tuple[ForeignKey, ...] = ()
 
     def row_change(self, transaction: object = None) -> RowChange:
         """The compiled function that converts and validates a row. Unchanged rows still satisfy the earlier checks."""
@@ -153,6 +153,14 @@ class Action:
             return self.old
         columns = (self.new.column(one.name) if one.name in widened else one for one in self.old.columns)
         return replace(self.old, columns=tuple(columns))
+
+    @property
+    def constant_checks(self) -> tuple[Check, ...]:
+        """If rows differ, the checks that read only added columns. One evaluation decides them for all nodes."""
+        added = set(self.new.column_names[len(self.old.columns) :])
+        checks = self.new.checks if added and self.rows_differ else ()
+        reads = {one: set(referenced_columns(one.expression)) for one in checks if "*" not in one.expression}
+        return tuple(one for one, names in reads.items() if names and names <= added)
 
     @property
     def needs_rewrite(self) -> bool:
@@ -245,7 +253,7 @@ def _new_foreign_keys(action: Action) -> tuple[ForeignKey, ...]:
     return tuple(
         key
         for key in new.foreign_keys
-        if key not in action.restored_keys
+        if key not in action.proven_keys
         and (key.columns, key.parent_columns, key.is_valid)
         not in [(one.columns, one.parent_columns, one.is_valid) for one in old.foreign_keys if one.name == key.name]
         and any(old.has_column(name) or new.column(name).default is not None for name in key.columns)
@@ -270,7 +278,9 @@ def _refuse_for_node_local(action: Action) -> None:
     statement, old, new = action.statement, action.old, action.new
     if action.rows_differ and not isinstance(statement, AlterType) and not only_renames(statement):
         if action.has_layouts and not _new_foreign_keys(action):
-            old = replace(action.widened_old, foreign_keys=new.foreign_keys)
+            old = replace(
+                action.widened_old, foreign_keys=new.foreign_keys, checks=(*old.checks, *action.constant_checks)
+            )
         refuse_by_rows(old, new, action.before.indexes_of(old.name), action.made.indexes_of(new.name))
         _refuse_new_unique_values(action)
     if action.rows_differ and drops_attributes(statement):
@@ -474,7 +484,9 @@ def _added_sources(action: Action, transaction: "Transaction") -> dict[str, Sour
     is_volatile = volatile_column(action.statement, action.made, action.new) is not None
     if not is_volatile and all(column.generated is None for column in added):
         try:
-            values = first_values(action.before, action.old, action.made, action.new, transaction)
+            values = first_values(
+                action.before, action.old, action.made, action.new, transaction, action.constant_checks
+            )
         except (DataError, IntegrityError):
             if action.rows_differ:
                 raise

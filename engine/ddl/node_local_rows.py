@@ -133,7 +133,8 @@ def _by_name(before: Dictionary, old: Table, made: Dictionary, table: Table | No
 def _converted(store: TableStore, before: Dictionary, made: Dictionary, match: Match, version: int) -> TableStore:
     old, table = store.definition, match.table
     checked = checked_indexes(made, table)
-    has_stale_functions = not all(index.is_plain for index in checked) and before.types != made.types
+    has_other_functions = before.types != made.types or before.routines != made.routines
+    has_stale_functions = has_other_functions and not all(index.is_plain for index in checked)
     if match.change or needs_rebuild(old, table) or has_stale_functions or checked - checked_indexes(before, old):
         anew = rebuilt(store, table, made, store.rows_at(), version, match.change, may_fail=False)
         if match.is_exact and same_key(old, table, or_wider=True):

@@ -17,7 +17,7 @@ from exdbsql.engine.ddl.altered_rows import Action, altered_by
 from exdbsql.engine.ddl.definition_changes import is_same_table, only_renames, only_validates
 from exdbsql.engine.ddl.new_columns import computes_values, fill, volatile_column, with_key_last
 from exdbsql.engine.ddl.progress import in_slices
-from exdbsql.engine.ddl.restored_keys import restored_keys
+from exdbsql.engine.ddl.proven_keys import proven_keys
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn import constraints
@@ -96,9 +96,9 @@ def _with_tables(
             is_shared = old.id in catalog.shared
             rows_differ = in_cluster and is_shared and new.kind is not REPLICATED
             has_layouts = transaction._database.records_layouts
-            restored = restored_keys(catalog, new) if rows_differ else ()
+            proven = proven_keys(catalog, new) if rows_differ else ()
             actions.append(
-                Action(statement, before, old, made, new, is_shared, rows_differ, catalog.base, has_layouts, restored)
+                Action(statement, before, old, made, new, is_shared, rows_differ, catalog.base, has_layouts, proven)
             )
         elif new is not None:
             own[new.id] = rebuilt(TableStore(new, 0, sized=transaction.counts_memory), new, made, {}, 0)
@@ -165,7 +165,7 @@ def _check_new_references(transaction: "Transaction", catalog: PrivateCatalog, a
                 _check_rows(transaction, catalog, reference, filter(None, own.values()), len(own))
                 continue
             _check_reference(transaction, catalog, reference)
-            if action.new.id in catalog.altered and key not in action.restored_keys:
+            if action.new.id in catalog.altered and key not in action.proven_keys:
                 catalog.altered[action.new.id].has_new_references = True
     for reference in catalog.graph.incoming.get(store, ()) if columns else ():
         if reference.key.is_valid and columns.intersection(reference.key.parent_columns):

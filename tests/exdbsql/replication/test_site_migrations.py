@@ -1,5 +1,7 @@
 """DDL of one node beside the rows and the open transactions of another."""
 
+import tracemalloc
+
 import pytest
 
 import exdbsql as exdb
@@ -128,6 +130,8 @@ def test_other_wider_types(cluster, migrate):
         "ALTER parent TYPE bigint USING parent + 1",
         "ALTER parent TYPE bigint USING parent::smallint",
         "ALTER n TYPE bigint",
+        "ADD m int DEFAULT 1 CHECK (m > n)",
+        "ADD m int DEFAULT 1; ALTER TABLE c ADD FOREIGN KEY (m) REFERENCES d",
         f"DROP CONSTRAINT fk; COMMIT; ALTER TABLE c ADD {KEY}",
         f"DROP parent; ALTER TABLE c RENAME n TO parent; ALTER TABLE c ADD {KEY}",
         "DROP CONSTRAINT fk, ADD CONSTRAINT fk FOREIGN KEY (parent) REFERENCES c",
@@ -205,3 +209,61 @@ def test_rows_stay_if_they_cannot_be_saved(cluster, migrate, tmp_path):
     with pytest.raises(exdb.OperationalError, match="cannot be saved"):
         migrate("DROP TABLE d")
     assert cluster.absent.engine.tables["d"].count() == 1
+
+
+def test_constraints_of_new_columns(cluster, migrate):
+    cluster.away.execute("INSERT INTO d VALUES (1, 'a')")
+    with pytest.raises(exdb.IntegrityError):
+        cluster.origin.execute("ALTER TABLE d ADD n int DEFAULT -1 CHECK (n >= 0)")
+    migrate("BEGIN; ALTER TABLE d ADD n int CHECK (n > 0); ALTER TABLE d ADD FOREIGN KEY (n) REFERENCES d; COMMIT")
+    for value, constraint in ((0, "check"), (2, "foreign key")):
+        with pytest.raises(exdb.IntegrityError, match=constraint):
+            cluster.away.execute(f"UPDATE d SET n = {value}")
+    assert rows(cluster.away) == [(1, "a", None)]
+
+
+def test_an_index_that_is_recreated_with_another_function(cluster, migrate):
+    create = "CREATE OR REPLACE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1 + {}'; CREATE INDEX i ON d (f(id))"
+    run(cluster.origin, create.format(1))
+    cluster.away.execute("INSERT INTO d VALUES (1, 'a')")
+    migrate(f"DROP INDEX i; {create.format(2)}")
+    assert rows(cluster.away, "SELECT id FROM d WHERE f(id) = 3") == [(1,)]
+
+
+def test_the_row_of_a_pending_commit_is_saved(cluster, migrate):
+    cluster.away.execute("INSERT INTO d VALUES (1, 'replaced')")
+    cluster.log.lose_command = True
+    with pytest.raises(exdb.CommitOutcomeUnknownError):
+        run(cluster.away, "BEGIN; UPDATE d SET note = 'pending'; INSERT INTO t VALUES (1); COMMIT")
+    migrate("DROP TABLE d")
+    assert cluster.saved().count("INSERT") == 1 and "'pending'" in cluster.saved()
+
+
+def test_spilled_writes_follow_ddl(cluster, writer):
+    engine = cluster.absent.engine
+    with engine.commit_lock:
+        engine.placement.move_now(engine.tables["d"])
+    engine.placement.spill_bytes = 1000
+    run(writer, "INSERT INTO d SELECT generate_series(1, 2000), 'a'; SAVEPOINT s; UPDATE d SET note = 'b'")
+    assert any(one.has_spilled for one in engine.snapshots.holders)
+    cluster.origin.execute("ALTER TABLE d ADD n int DEFAULT 7")
+    run(writer, "DELETE FROM d WHERE n = 7; ROLLBACK TO s")
+    cluster.origin.execute("ALTER TABLE d ALTER id TYPE bigint")
+    writer.execute("COMMIT")
+    assert rows(cluster.away, "SELECT note, n, count(*) FROM d GROUP BY 1, 2") == [("a", 7, 2000)]
+
+
+@pytest.mark.slow
+def test_rows_on_disk_are_saved_in_flat_memory(cluster, monkeypatch):
+    monkeypatch.setattr("exdbsql.replication.local_changes.ORDERED_BYTES", 100_000)
+    engine, peaks = cluster.absent.engine, []
+    for count in (3000, 12000):
+        cluster.origin.execute("CREATE DISTRIBUTED TABLE r (id int PRIMARY KEY, note text)")
+        cluster.away.execute(f"INSERT INTO r SELECT generate_series(1, {count}), repeat('x', 500)")
+        with engine.commit_lock:
+            engine.placement.move_now(engine.tables["r"])
+        tracemalloc.start()
+        cluster.origin.execute("DROP TABLE r")
+        peaks.append(tracemalloc.get_traced_memory()[1])
+        tracemalloc.stop()
+    assert cluster.saved().count("INSERT") == 15000 and peaks[1] < 1.5 * peaks[0]

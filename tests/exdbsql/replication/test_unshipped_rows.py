@@ -79,3 +79,17 @@ def test_a_site_that_cannot_save_stops_and_saves_after_its_restart(pair):
     restart_site(pair)
     (saved,) = files(pair, 1)
     assert "'late'" in saved.read_text()
+
+
+def test_a_row_outside_an_index_survives_restarts(pair):
+    pair.connect(1).execute("INSERT INTO x VALUES ('n/a', 1)")
+    pair.connect(0).execute("CREATE INDEX ON x (v, (id::int))")
+    for checkpoint in ("SELECT 1", "CHECKPOINT"):
+        wait_for_site(pair)
+        run(pair.connect(1), f"UPDATE x SET v = v + 1; SCATTER x TO 0; {checkpoint}")
+        pair.connect(0).execute(checkpoint)
+        pair.crash(0)
+        pair.start(0)
+        restart_site(pair)
+        for node_id in (0, 1):
+            assert pair.connect(node_id).execute("SELECT id FROM x WHERE v IN (2, 3)").fetchall() == [("n/a",)]

@@ -1,14 +1,15 @@
-"""Recognizes a foreign key that a transaction has dropped and adds again, as Django does around a change of type.
+"""Recognizes the added foreign keys that the node-local rows of all nodes satisfy without a check.
 
-The committed key has held on all nodes meanwhile, so their node-local rows need no check.
+- The transaction has dropped the same key, as Django does around a change of type. It has held on all nodes meanwhile.
+- The transaction has added its columns without a default, as Alembic does.
 """
 
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.schema.model.table import ForeignKey, Table
 
 
-def restored_keys(catalog: PrivateCatalog, table: Table) -> tuple[ForeignKey, ...]:
-    """The foreign keys of `table` that follow from committed ones. `catalog` precedes the action that made `table`."""
+def proven_keys(catalog: PrivateCatalog, table: Table) -> tuple[ForeignKey, ...]:
+    """The foreign keys of `table` that hold for all committed rows. `catalog` precedes the action that made `table`."""
     base, child = catalog.base.table_by_id(table.id), catalog.dictionary.table_by_id(table.id)
     if base is None or child is None:
         return ()
@@ -17,14 +18,18 @@ def restored_keys(catalog: PrivateCatalog, table: Table) -> tuple[ForeignKey, ..
         for key in base.foreign_keys
         if key.is_valid
     }
+    sources = catalog.altered[table.id].mapping.sources if table.id in catalog.altered else ()
+    only_nulls = {child.columns[at].name for at, source in enumerate(sources) if source.is_null}
 
-    def is_restored(key: ForeignKey) -> bool:
+    def is_proven(key: ForeignKey) -> bool:
         if (parent := catalog.dictionary.tables.get(key.parent)) is None:
             return False
+        if only_nulls.issuperset(key.columns):
+            return True
         columns = _committed_names(catalog, child, key.columns)
         return (columns, parent.id, _committed_names(catalog, parent, key.parent_columns), key.match_full) in committed
 
-    return tuple(filter(is_restored, table.foreign_keys))
+    return tuple(filter(is_proven, table.foreign_keys))
 
 
 def _committed_names(catalog: PrivateCatalog, table: Table, names: tuple[str, ...]) -> tuple[str, ...] | None:
