@@ -11,6 +11,7 @@ from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, note
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
+from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.mvcc.gc_tuning import BULK
 from exdbsql.engine.placement.settings import StorageSettings
@@ -25,7 +26,6 @@ from exdbsql.engine.txn.index_keys import CostlyKeys
 from exdbsql.engine.txn.large.publication import preparing
 from exdbsql.engine.txn.moved_rows import with_guessed_origins
 from exdbsql.engine.txn.read_set import ReadSet
-from exdbsql.engine.txn.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.serializable import (
     SerializableTransaction,

@@ -281,7 +281,7 @@ class ExchangeCoordinator:
         step, name, fields = frame[1], frames.text(frame[2]), frame[3:]
         if step in _TO_ORIGIN:
             if step == frames.VECTORS and fields:
-                self.peers.learn(sender, frames.vectors_from_wire(fields[0]), *fields[1:2])
+                self.peers.learn(sender, frames.vectors_from_wire(fields[0]), *fields[2:3])
             self.peers.answered(sender, name)
             operation = self._own.get(name)
             if operation is not None and step == frames.LOST:

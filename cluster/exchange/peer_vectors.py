@@ -73,7 +73,7 @@ class PeerVectors:
         ids = self._store.distributed_tables()
         vectors = self._store.vectors(list(ids))
         self._host.send_bulk(
-            node_id, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors), [*ids.values()])
+            node_id, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors), None, [*ids.values()])
         )
 
     def tick(self, connected: list[int]) -> None:

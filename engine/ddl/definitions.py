@@ -3,7 +3,7 @@
 A commit of DDL has two phases. :mod:`exdbsql.engine.ddl.schema_change` does everything that can fail, such as building a
 unique index, without visible effects. `install_schema_change` publishes the result and cannot fail. Concurrent
 transactions keep reading the tables and indexes that they hold. One that wrote to a dropped or rebuilt table fails at
-commit, unless it can follow the change (:mod:`exdbsql.engine.txn.remote_ddl`).
+commit, unless it can follow the change (:mod:`exdbsql.engine.ddl.remote_ddl`).
 """
 
 from collections.abc import Callable

@@ -17,11 +17,16 @@ def test_no_row_is_lost(seeds):
         run_seed(seed, machine=CollectingMachine, ranks=(1, 1, 1, 0))
 
 
+def _without_defaults(old, new, writes, change):
+    added = (None,) * (len(new.definition.columns) - len(old.definition.columns))
+    return {key: row and row + added for key, row in writes.items()}
+
+
 BUGS = {
     "ddl.definitions.dropped_rows": (lambda *_: (), "rows are lost"),
     "ddl.node_local_rows.dropped_rows": (lambda *_: (), "rows are lost"),
     "database.must_follow": (lambda _: False, "a writer got 40001"),
-    "txn.remote_ddl.moved_writes": (lambda old, new, writes, change: writes, "lacks a column"),
+    "ddl.remote_ddl.moved_writes": (_without_defaults, "lacks a column"),
     "mvcc.computed_index._while_usable": (lambda verify, *_: verify, "invalid input syntax"),
 }
 

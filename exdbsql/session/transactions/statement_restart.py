@@ -1,6 +1,6 @@
 """Runs a READ COMMITTED statement again if another node's DDL has altered a node-local table while it ran.
 
-Table locks prevent this for replicated tables. :mod:`exdbsql.engine.txn.remote_ddl` handles DDL between statements.
+Table locks prevent this for replicated tables. :mod:`exdbsql.engine.ddl.remote_ddl` handles DDL between statements.
 """
 
 from collections.abc import Callable

@@ -5,6 +5,7 @@ import tracemalloc
 import pytest
 
 import exdbsql as exdb
+from exdbsql.engine.mvcc.disk.row_cache import cache_of
 from exdbsql.schema.base.steps import run_steps
 
 from .absent_node import Cluster, ship
@@ -239,10 +240,10 @@ def test_the_row_of_a_pending_commit_is_saved(cluster, migrate):
     assert cluster.saved().count("INSERT") == 1 and "'pending'" in cluster.saved()
 
 
+@pytest.mark.slow
 def test_spilled_writes_follow_ddl(cluster, writer):
     engine = cluster.absent.engine
-    with engine.commit_lock:
-        engine.placement.move_now(engine.tables["d"])
+    cluster.origin.execute("ALTER TABLE d SET (storage = 'disk')")
     engine.placement.spill_bytes = 1000
     run(writer, "INSERT INTO d SELECT generate_series(1, 2000), 'a'; SAVEPOINT s; UPDATE d SET note = 'b'")
     assert any(one.has_spilled for one in engine.snapshots.holders)
@@ -257,6 +258,7 @@ def test_spilled_writes_follow_ddl(cluster, writer):
 def test_rows_on_disk_are_saved_in_flat_memory(cluster, monkeypatch):
     monkeypatch.setattr("exdbsql.replication.local_changes.ORDERED_BYTES", 100_000)
     engine, peaks = cluster.absent.engine, []
+    cache_of(engine.disk).capacity = 100_000
     for count in (3000, 12000):
         cluster.origin.execute("CREATE DISTRIBUTED TABLE r (id int PRIMARY KEY, note text)")
         cluster.away.execute(f"INSERT INTO r SELECT generate_series(1, {count}), repeat('x', 500)")

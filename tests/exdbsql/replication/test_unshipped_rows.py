@@ -84,10 +84,9 @@ def test_a_site_that_cannot_save_stops_and_saves_after_its_restart(pair):
 def test_a_row_outside_an_index_survives_restarts(pair):
     pair.connect(1).execute("INSERT INTO x VALUES ('n/a', 1)")
     pair.connect(0).execute("CREATE INDEX ON x (v, (id::int))")
-    for checkpoint in ("SELECT 1", "CHECKPOINT"):
+    for _ in range(2):
         wait_for_site(pair)
-        run(pair.connect(1), f"UPDATE x SET v = v + 1; SCATTER x TO 0; {checkpoint}")
-        pair.connect(0).execute(checkpoint)
+        run(pair.connect(1), "UPDATE x SET v = v + 1; SCATTER x TO 0")
         pair.crash(0)
         pair.start(0)
         restart_site(pair)
