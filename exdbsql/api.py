@@ -388,6 +388,7 @@ def join_cluster(
         awaits_seed=awaits_seed,
         send_early=bool(params.mode_mask & ModeMask.EARLY_DATA_SEND),
     )
+    replication.keep_ranges()
     return replication
 
 

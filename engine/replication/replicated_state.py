@@ -67,6 +67,7 @@ def export_replicated(
         sequences = {
             "sequences": sorted(database.sequences.upcoming.items()),
             "sequence versions": database.sequences.versions(),
+            "sequence ledgers": [[one, ledger.to_wire()] for one, ledger in sorted(database.sequences.ledgers.items())],
         }
     max_rows = max_rows or ROWS_PER_CHUNK
     chunks = _chunks(

@@ -18,6 +18,7 @@ from exdbsql.engine.txn.claims import Claim, claim_from_wire
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.disk_faults import halting
 from exdbsql.engine.txn.history_summary import HistorySummary
+from exdbsql.engine.txn.sequence_ledger import Ledger, ledger_from_wire
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
 from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
@@ -55,6 +56,7 @@ class SnapshotImport:
         self._summary = HistorySummary()
         self._sequences: dict[int, int] = {}
         self._sequence_versions: list[tuple[int, int, int | None]] = []
+        self._ledgers: dict[int, Ledger] = {}
 
     def add(self, chunk: bytes) -> None:
         """Take the next chunk. Raises ProtocolError if it is invalid."""
@@ -82,6 +84,8 @@ class SnapshotImport:
             self._sequences = {int(one): int(upcoming) for one, upcoming in parts[0]}
         elif kind == "sequence versions":
             self._sequence_versions = [(int(one), int(n), gap and int(gap)) for one, n, gap in parts[0]]
+        elif kind == "sequence ledgers":
+            self._ledgers = {int(one): ledger_from_wire(ledger) for one, ledger in parts[0]}
         elif kind == "end":
             self.is_complete = self._tables.finish() == parts[0]
         else:
@@ -123,6 +127,7 @@ class SnapshotImport:
             adopt(database, self._dictionary, rows=lambda: self._publish_rows(committed))
             database.state_replaced_at = database.head[0]
             database.sequences.replace(self._sequences, self._sequence_versions)
+            database.sequences.ledgers = self._ledgers
             claims = database.certification.claims
             claims.install(self._claims_floor, self._claims)
             _install_history(database, self._history)

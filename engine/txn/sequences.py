@@ -5,7 +5,8 @@ As in PostgreSQL, allocation is not rolled back and causes no conflicts.
 A cluster node allocates a block of values with one log entry, which advances the sequence on every node (R2). A single
 writer gets consecutive values. The unused part of a block is lost when its node stops. The block size starts at `BLOCK`
 and doubles up to `LARGEST_BLOCK`, unless CACHE sets it. ``setval`` and RESTART are also log entries, and invalidate all
-blocks. The leader takes the values of ordered sessions in the same way (R13).
+blocks. The leader takes the values of ordered sessions in the same way (R13). The sequences of LOCAL and
+DISTRIBUTED tables use `NodeRanges` instead of blocks.
 
 From feature level 2 on, the replicated state also has each sequence's *version*, which counts its moves, and the
 distance from its last value. The log can then take back unused values, and continue exactly after a new increment.
@@ -22,6 +23,7 @@ from operator import attrgetter, length_hint
 from threading import Lock
 from typing import Final, Protocol
 
+from exdbsql.engine.txn.sequence_ledger import Ledger
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.alter_identity import identity_sequence
@@ -63,6 +65,19 @@ class SequenceLog(Protocol):
     def set(self, sequence_id: int, upcoming: int, increment: int | None) -> None:
         """Set the next value of the sequence. `increment` is its distance from the last value, if known."""
         ...
+
+
+class NodeRanges(Protocol):
+    """The large, durable ranges that a cluster node holds of the sequences of LOCAL and DISTRIBUTED tables."""
+
+    def next(self, sequence_id: int) -> int | None:
+        """The next value, or None if it must come from a block. Errors are those of `SequenceValues.next`."""
+
+    def at_hand(self, sequence_id: int) -> int:
+        """The number of values that `next` can give without waiting."""
+
+    def is_node_local(self, sequence_id: int) -> bool:
+        """Whether a sequence has ranges and fills no column of a replicated table."""
 
 
 class Detached:
@@ -120,10 +135,14 @@ class SequenceValues:
         keep: logs a restart position (id, next value) if `is_promised` confirms it under the commit lock. It is called
             with no lock held. None if the database is not durable.
         has_versions: whether the cluster's log has reached feature level 2.
+        ledgers: by id, the ranges of all nodes. They are replicated from feature level 3 on.
+        ranges: this node's ranges, in a cluster.
     """
 
     def __init__(self) -> None:
         self.has_versions = False
+        self.ledgers: dict[int, Ledger] = {}
+        self.ranges: NodeRanges | None = None
         self._versions: dict[int, int] = {}
         self._generations: dict[int, object] = {}
         self._upcoming: dict[int, int] = {}
@@ -209,6 +228,8 @@ class SequenceValues:
             return self._take_kept(sequence, 1, self.keep).start
         if log is None and (value := next(self.ready.get(id(sequence), NONE_READY), None)) is not None:
             return value
+        if self.ranges is not None and (value := self.ranges.next(sequence.id)) is not None:
+            return value
         with self._lock:
             if log is None:
                 values = iter(self._take(sequence, _READY))
@@ -290,12 +311,18 @@ class SequenceValues:
                 keep(sequence_id, upcoming)
 
     def has_values(self, demand: Mapping[Sequence, int]) -> bool:
-        """Whether this node's blocks hold the given number of values for each sequence."""
+        """Whether this node's blocks or ranges hold the given number of values for each sequence."""
         for sequence, count in demand.items():
-            block = self._blocks.get(sequence.id)
-            if block is None or length_hint(block.values) < count:
+            if self.block_values(sequence.id) < count and not (
+                self.ranges and self.ranges.at_hand(sequence.id) >= count
+            ):
                 return False
         return True
+
+    def block_values(self, sequence_id: int) -> int:
+        """The number of values left in this node's block."""
+        block = self._blocks.get(sequence_id)
+        return 0 if block is None else length_hint(block.values)
 
     def _from_block(self, sequence: Sequence) -> int | None:
         block = self._blocks.get(sequence.id)
@@ -360,7 +387,7 @@ class SequenceValues:
     def follow(self, before: Dictionary, after: Dictionary, *, in_cluster: bool) -> None:
         """After DDL, adapt the positions of altered sequences, and remove dropped ones."""
         self.follow_options(before, after, in_cluster=in_cluster)
-        shared = (self._upcoming, self._increments, self._versions)
+        shared = (self._upcoming, self._increments, self._versions, self.ledgers)
         with self._lock:
             for gone in [old.id for old, new in changed_sequences(before, after) if old and new is None]:
                 self._take_back(gone)

@@ -20,9 +20,11 @@ from exdbsql.cluster.replica.agreements import Agreements
 from exdbsql.cluster.replica.deduplication import Deduplicator
 from exdbsql.engine.durability import image
 from exdbsql.engine.replication import replicated_state
+from exdbsql.engine.txn.sequence_ledger import Ledger
 from exdbsql.replication.commit_ids import CommitRegistry
 from exdbsql.replication.early_data import Parts
 from exdbsql.replication.node_local_writes import LocalWriteTokens
+from exdbsql.replication.ranges.sizes import ranged_sequences
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
 from exdbsql.schema.types.codec import pack
 
@@ -78,6 +80,8 @@ def _snapshot(backup: BackupFile) -> Iterator[bytes]:
     yield from CommitRegistry().chunks()
     yield LocalWriteTokens().chunk()
     yield from _definitions(backup, replicated_state.FORMAT, _INDEX)
+    ledger = Ledger(cluster=backup.manifest.info.cluster_id).to_wire()  # That cluster may have granted more ranges.
+    yield pack(["sequence ledgers", [[one, ledger] for one in sorted(ranged_sequences(backup.manifest.dictionary))]])
     yield from _rows(backup, (REPLICATED,))
 
 

@@ -3,23 +3,27 @@
 - ``["take", id, number]`` takes a node's block or the leader's reservation.
 - ``["set", id, next value]`` is ``setval``. From feature level 2 on, the distance from the last value follows.
 - ``["return", id, version, next value, distance]`` takes back the rest of a reservation. It needs feature level 2.
+- ``["ranges", request, ...]`` grants ranges (:mod:`exdbsql.replication.ranges.grants`). It needs feature level 3.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.state_machine import Reservation
+from exdbsql.cluster.state_machine import Part, Reservation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.sequences import UNUSED, Position, SequenceValues
+from exdbsql.replication.ranges.grants import RANGES, RangeRequest, grant, note_reset, read_request
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
+from exdbsql.schema.model.changed_objects import changed_sequences
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
 from exdbsql.schema.types import codec
 
 TAKE: Final = "take"
 SET: Final = "set"
 RETURN: Final = "return"
-KINDS: Final = (TAKE, SET, RETURN)
+KINDS: Final = (TAKE, SET, RETURN, RANGES)
 
 VERSIONS_LEVEL: Final = 2
 """The feature level from which sequences have versions."""
@@ -91,16 +95,21 @@ def _after(reservation: Reservation, used: int) -> Position:
     return values.start + used * values.step, values.step if used else reservation.distance
 
 
-def apply(engine: Engine, index: int, kind: str, arguments: list[Any]) -> object:
-    """Apply an entry. Return its result or a deterministic error. Raises ProtocolError if it is malformed."""
+def apply(engine: Engine, index: int, kind: str, arguments: list[Any], node_id: int | None) -> object:
+    """Apply an entry. Return its result or a deterministic error. Raises ProtocolError if it is malformed.
+
+    `node_id` is the origin of the entry, or None below the feature level of ranges.
+    """
     change: Callable[[], object]
     match arguments:
         case [int(sequence_id), int(number)] if kind == TAKE:
             change = partial(_take, engine, sequence_id, number)
         case [int(), int()] | [int(), int(), int() | None] if kind == SET:
-            change = partial(engine.sequences.set, *arguments)
+            change = partial(_set, engine, node_id, arguments)
         case [int(sequence_id), int(), int(), int() | None] if kind == RETURN:
             change = partial(_return, engine, sequence_id, arguments[1:])
+        case _ if kind == RANGES and node_id is not None:
+            change = partial(_grant, engine, node_id, [read_request(request) for request in arguments])
         case _:
             raise ProtocolError(f"malformed log entry {kind!r} of a sequence")
     return engine.apply_to_sequences(index, change)
@@ -122,3 +131,24 @@ def _take(engine: Engine, sequence_id: int, number: int) -> Reservation | Error:
 def _return(engine: Engine, sequence_id: int, arguments: list[Any]) -> None:
     if (sequence := engine.dictionary.sequence_by_id(sequence_id)) is not None:
         engine.sequences.give_back(sequence, *arguments)
+
+
+def _set(engine: Engine, node_id: int | None, arguments: list[Any]) -> None:
+    engine.sequences.set(*arguments)
+    if node_id is not None and (sequence := engine.dictionary.sequence_by_id(arguments[0])) is not None:
+        note_reset(engine.sequences, sequence, node_id)
+
+
+def _grant(engine: Engine, node_id: int, requests: list[RangeRequest]) -> Part:
+    for request in requests:
+        if (sequence := engine.dictionary.sequence_by_id(request.sequence_id)) is not None:
+            grant(engine.sequences, sequence, node_id, request)
+    return Part()
+
+
+def note_ddl(engine: Engine, node_id: int, before: Dictionary, versions: Mapping[int, int]) -> None:
+    """Record the sequences that DDL has created or restarted. `versions` has the former versions of the latter."""
+    created = {new.id for old, new in changed_sequences(before, engine.dictionary) if new and old is None}
+    restarted = {one for one, version in versions.items() if engine.sequences.version(one) != version}
+    for sequence in filter(None, map(engine.dictionary.sequence_by_id, created | restarted)):
+        note_reset(engine.sequences, sequence, node_id)

@@ -191,6 +191,11 @@ class NodeStorage:
     # ---- what the disk holds ----
 
     @property
+    def folder(self) -> Path:
+        """The data directory."""
+        return self._log.folder
+
+    @property
     def has_log(self) -> bool:
         """Whether the disk holds a replicated log, so that rows are readable after recovery."""
         return self._saved is not None

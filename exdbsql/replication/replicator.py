@@ -44,6 +44,7 @@ from exdbsql.replication.node_interface import Node
 from exdbsql.replication.node_local_writes import with_local_writes
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.peer_builds import BuildService
+from exdbsql.replication.ranges.keeper import RangeKeeper
 from exdbsql.replication.rehearsals import Peers, rehearse_commit
 from exdbsql.replication.sql_addresses import SqlAddresses
 from exdbsql.replication.stage_sender import ENTRY_BYTES, StageSender
@@ -128,6 +129,7 @@ class Replication:
         self._part_prefix = early_data.new_token_prefix(node_id)
         self._builds = BuildService(engine, self.log, self.log.backup_marks)
         self.sql_addresses = SqlAddresses(self._builds)
+        self._ranges: RangeKeeper | None = None
         engine.sequence_log = LoggedSequences(self._ask)
         engine.expects_staged = self.log.has_stages
         engine.sequences.holding = holding
@@ -179,6 +181,12 @@ class Replication:
     def saved_scripts(self) -> tuple[str, ...]:
         """The names of the files with discarded rows in the node's `state_dir`."""
         return saved_scripts(self._save_folder)
+
+    def keep_ranges(self) -> None:
+        """After `attach_node`, take the keys of LOCAL and DISTRIBUTED tables from ranges of this node."""
+        folder = None if self.storage is None else self.storage.folder
+        self._ranges = RangeKeeper(self._engine, self.node, folder, self.require_quorum, self._ask)
+        self._engine.sequences.ranges, self.log.check_ranges = self._ranges, self._ranges.wake
 
     def _save_for_another(self, another: bool) -> None:
         """The node was outside of its cluster when it ended, and joins. Where that is another cluster, nobody else may have its rows."""
@@ -239,6 +247,8 @@ class Replication:
             self.storage.check_schema()
         self.has_diverged = False
         self.is_ready = self._is_member = True
+        if self._ranges is not None:
+            self._ranges.synchronised()
 
     def diverged(self) -> None:
         """Refuse the use of replicated tables until the node is synchronised again or detached."""
@@ -627,10 +637,14 @@ class Replication:
         """Close inherited descriptors, so that peers notice when the parent exits."""
         if self.node is not None:
             let_go(self.node.descriptors())
+        if self._ranges is not None:
+            self._ranges.after_fork()
 
     def close(self) -> None:
         """Leave the cluster. Prepared commits stay on disk, because the next incarnation may receive them."""
         self.node.close()
+        if self._ranges is not None:
+            self._ranges.close()
         self._builds.close()
         for token in list(self._prepared):
             prepared = self._prepared.pop(token, None)

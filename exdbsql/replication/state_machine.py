@@ -11,7 +11,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 - ``["staged", token, resolved DDL or b"", write set, outlines, stage id, number of parts]``: a transaction whose rows
   went ahead (:mod:`exdbsql.replication.staged_rows`).
 - ``["notify", database, pid, channels and payloads, command]``: a transaction that sends notifications if it commits.
-- ``["take" | "set" | "return", id, ...]``: sequence operations (:mod:`exdbsql.replication.logged_sequences`).
+- ``["take" | "set" | "return" | "ranges", ...]``: sequence operations (:mod:`exdbsql.replication.logged_sequences`).
 - ``["backup", token]``: the position of a backup (:mod:`exdbsql.replication.backup_marks`).
 - ``["close", name, node, incarnation, ended incarnations]``: closes a commit ID
   (:mod:`exdbsql.replication.commit_ids`).
@@ -26,7 +26,7 @@ from functools import partial
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
-from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL
+from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL, SEQUENCE_RANGES
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builder, Builds
@@ -82,6 +82,7 @@ class ReplicatedStateMachine:
         backup_marks: the snapshots of backups of all nodes.
         stages: the parts of large commits.
         own_stages: by stage id, the tokens of this process's unfinished commits.
+        check_ranges: called after a change that may require new sequence ranges.
     """
 
     def __init__(
@@ -99,6 +100,7 @@ class ReplicatedStateMachine:
         self.backup_marks = BackupMarks(engine)
         self.stages = Stages(engine)
         self.own_stages: dict[bytes, bytes] = {}
+        self.check_ranges: Callable[[], None] = lambda: None
         self._incoming: WeakKeyDictionary[Stage, IncomingRows] = WeakKeyDictionary()
         self._engine = engine
         self._node_id = node_id
@@ -118,6 +120,7 @@ class ReplicatedStateMachine:
             self._engine.sequences.has_versions = level >= logged_sequences.VERSIONS_LEVEL
             self._engine.sends_keys = self._engine.certification.claims.are_required = level >= ENTRY_INDEX_KEYS
             self._by_column = level >= COLUMN_BATCHES
+            self._has_ranges = level >= SEQUENCE_RANGES
 
     def bound_chunks(self, max_rows: int, max_bytes: int) -> None:
         """Set the size limits of a snapshot chunk. 0 bytes selects the default."""
@@ -204,7 +207,7 @@ class ReplicatedStateMachine:
                     self.backup_marks.reached(token)
                 return Part()
             case [str(kind), *arguments] if kind in logged_sequences.KINDS:
-                return logged_sequences.apply(self._engine, index, kind, arguments)
+                return self._apply_to_sequences(index, origin, kind, arguments)
             case [str(kind), str(text)] if kind in (text_ddl.STATEMENT, text_ddl.EXTENDED_STATEMENT):
                 return with_room(partial(text_ddl.apply_statement, self._engine, index, kind, text))
             case [str(kind), bytes(token), *texts] if kind == text_ddl.TRANSACTION:
@@ -212,6 +215,13 @@ class ReplicatedStateMachine:
                     index, origin, token, text_ddl.read_entry(self._engine, index, origin.node_id, texts)
                 )
         raise ProtocolError("log entry is neither a transaction nor DDL")
+
+    def _apply_to_sequences(self, index: int, origin: Origin, kind: str, arguments: list[Any]) -> object:
+        node_id = origin.node_id if self._has_ranges else None
+        outcome = logged_sequences.apply(self._engine, index, kind, arguments, node_id)
+        if kind not in (logged_sequences.TAKE, logged_sequences.RETURN):
+            self.check_ranges()
+        return outcome
 
     def _apply_resolved(self, index: int, origin: Origin, token: bytes, ddl: bytes, rows: WriteSet) -> Error | None:
         if self._storage is not None:  # a crash must not undo a REVOKE that has taken effect
@@ -225,7 +235,13 @@ class ReplicatedStateMachine:
         if self._engine.certification.claims.are_required:
             self._engine.certification.summary.defined_at = index
         apply = partial(self._engine.apply_ddl, index, origin.node_id, resolved, rows)
-        return self._apply_commit(index, origin, token, apply)
+        before = self._engine.dictionary
+        versions = {one: self._engine.sequences.version(one) for one in resolved.sequences}
+        outcome = self._apply_commit(index, origin, token, apply)
+        if outcome is None and self._has_ranges and not resolved.is_seed:
+            logged_sequences.note_ddl(self._engine, origin.node_id, before, versions)
+        self.check_ranges()
+        return outcome
 
     def _apply_staging(self, index: int, origin: Origin, command: object) -> object:
         match command:
@@ -314,6 +330,7 @@ class ReplicatedStateMachine:
         """Replace the replicated state by a snapshot's; on an error nothing changed."""
         with_room(partial(self._restore, chunks))  # it holds definitions
         self.broker.mark_gap("The node caught up with its cluster from a snapshot.")
+        self.check_ranges()
 
     def _restore(self, chunks: Iterator[bytes]) -> None:
         chunks = chunks if self.starting is None else self.starting.restoring(chunks)

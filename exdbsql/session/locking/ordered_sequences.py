@@ -101,6 +101,8 @@ class OrderedSequences:
         return self._locks.manager.cluster is not None
 
     def _is_ordered(self, sequence: Sequence) -> bool:
+        if (ranges := self._engine.sequences.ranges) is not None and ranges.is_node_local(sequence.id):
+            return False
         owner = None if sequence.owned_by is None else self._engine.tables.get(sequence.owned_by[0])
         return sequence.cache == 1 and (owner is None or owner.kind is REPLICATED)
 

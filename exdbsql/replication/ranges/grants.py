@@ -1,0 +1,129 @@
+"""Applies the log entries that grant ranges. All nodes compute the same ledgers (R2).
+
+1. A range is taken at the sequence's position, like a block.
+2. A reset never leaves the position before a range that a node holds, because that node may be offline.
+3. The node that made a reset gets the first range after it. That range skips the holdings of the other nodes.
+4. The first request after a restore or a forced recovery skips a margin, because grants may have been lost.
+"""
+
+from contextlib import suppress
+from typing import Any, Final, NamedTuple
+
+from exdbsql.engine.txn.sequence_ledger import Holding, Interval, Ledger
+from exdbsql.engine.txn.sequences import SequenceValues
+from exdbsql.replication.ranges.intervals import ends, fitted, interval_of, step_past, through
+from exdbsql.schema.errors import DataError, ProtocolError
+from exdbsql.schema.model.table import Sequence
+
+RANGES: Final = "ranges"
+NEW_LEDGER: Final = Ledger()
+NO_HOLDING: Final = Holding()
+
+
+class RangeRequest(NamedTuple):
+    """A node's report of its ranges of one sequence.
+
+    Attributes:
+        cluster: the ID of the node's cluster.
+        serial: higher than that of the node's earlier requests.
+        resets: the resets that the node has followed. The request is void if there are more.
+        size: the number of further values that the node wants, or 0.
+        margin: the number of values that rule 4 skips.
+        kept: the ranges that the node still uses. It releases all others.
+        foreign: the ranges that it got from another cluster. Its rows may have these keys.
+    """
+
+    sequence_id: int
+    cluster: int
+    serial: int
+    resets: int
+    size: int
+    margin: int
+    kept: tuple[Interval, ...]
+    foreign: tuple[Interval, ...]
+
+
+def read_request(wire: Any) -> RangeRequest:
+    """Decode a request. Raises ProtocolError if it is malformed."""
+    try:
+        *numbers, kept, foreign = wire
+        intervals = (tuple((int(low), int(high)) for low, high in some) for some in (kept, foreign))
+        return RangeRequest._make([*map(int, numbers), *intervals])
+    except (TypeError, ValueError) as problem:
+        raise ProtocolError(f"malformed request for a sequence range: {problem}") from problem
+
+
+def upcoming_of(values: SequenceValues, sequence: Sequence) -> int:
+    """The value at which the next range starts."""
+    position = values.position(sequence.id)
+    return sequence.start if position is None else position[0]
+
+
+def grant(values: SequenceValues, sequence: Sequence, node_id: int, request: RangeRequest) -> None:
+    """Record a node's request and its outcome in the ledger."""
+    ledger = values.ledgers.get(sequence.id, NEW_LEDGER)
+    if request.resets != ledger.resets or request.serial <= ledger.holdings.get(node_id, NO_HOLDING).serial:
+        return
+    has_lost_grants = ledger.cluster not in (0, request.cluster)
+    if has_lost_grants:
+        _take(values, sequence, request.margin)
+    if has_lost_grants or request.foreign:
+        _move_past(values, sequence, request.foreign)
+        ledger = ledger._replace(free=range(0), is_owed=False)
+    granted = range(0)
+    if request.size > 0:
+        ledger, granted = _next_range(values, sequence, ledger, node_id, request.size)
+    holding = Holding(request.serial, (*request.kept, interval_of(granted)) if granted else request.kept, granted)
+    values.ledgers[sequence.id] = ledger._replace(
+        cluster=request.cluster, holdings={**ledger.holdings, node_id: holding}
+    )
+
+
+def _next_range(
+    values: SequenceValues, sequence: Sequence, ledger: Ledger, node_id: int, size: int
+) -> tuple[Ledger, range]:
+    free = fitted(ledger.free, sequence)
+    if ledger.is_owed:
+        free = free or _take(values, sequence, size)
+        if node_id == ledger.reset_by:
+            return ledger._replace(free=free[size:], is_owed=False), free[:size]
+    if (taken := _take(values, sequence, size)) or ledger.is_owed:
+        return ledger._replace(free=free), taken
+    return ledger._replace(free=free[size:]), free[:size]  # A RESTART has freed values of an exhausted sequence.
+
+
+def _take(values: SequenceValues, sequence: Sequence, number: int) -> range:
+    if number > 0:
+        with suppress(DataError):
+            return values.take(sequence, number)
+    return range(0)
+
+
+def _move_past(values: SequenceValues, sequence: Sequence, intervals: tuple[Interval, ...]) -> None:
+    step = sequence.increment
+    upcoming = former = upcoming_of(values, sequence)
+    for interval in intervals:
+        # Keep a whole step, because a new increment counts from one step before the position.
+        upcoming = step_past(upcoming, ends(interval, step)[1] + step - step // abs(step), step)
+    if upcoming != former:
+        values.set(sequence.id, upcoming, step)
+
+
+def note_reset(values: SequenceValues, sequence: Sequence, node_id: int) -> None:
+    """Apply rules 2 and 3 after a node has created, set or restarted a sequence."""
+    ledger, first = values.ledgers.get(sequence.id, NEW_LEDGER), upcoming_of(values, sequence)
+    _move_past(values, sequence, tuple(one for holding in ledger.holdings.values() for one in holding.intervals))
+    free = _first_gap(ledger, node_id, first, sequence.increment)
+    values.ledgers[sequence.id] = ledger._replace(
+        resets=ledger.resets + 1, reset_by=node_id, reset_to=first, is_owed=True, free=free
+    )
+
+
+def _first_gap(ledger: Ledger, node_id: int, first: int, step: int) -> range:
+    """The first values from `first` on that no other node holds. It is empty if they follow all holdings."""
+    held = [(ends(one, step), holder) for holder, holding in ledger.holdings.items() for one in holding.intervals]
+    for (start, last), holder in sorted(held, reverse=step < 0):
+        if gap := (through(first, last, step) if holder == node_id else range(first, start, step)):
+            return gap
+        first = step_past(first, last, step)
+    return range(0)

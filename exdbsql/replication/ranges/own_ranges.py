@@ -1,0 +1,174 @@
+"""Gives out one node's values, and decides what the node asks of the cluster. It sends nothing itself.
+
+1. The disk counts a value as used before the node gives it out. One write covers a batch of values.
+2. The disk has a request's serial number before the request is sent, and each batch causes a request. A higher number
+   in the ledger therefore proves that the disk is an older copy.
+3. A node asks for another range when less than half of one is left.
+4. A node gives up the ranges of another cluster.
+"""
+
+from collections.abc import Callable
+from typing import Any, Final, Protocol
+
+from exdbsql.engine.database import Database as Engine
+from exdbsql.replication.ranges.grants import NEW_LEDGER, RANGES, RangeRequest, upcoming_of
+from exdbsql.replication.ranges.intervals import fitted
+from exdbsql.replication.ranges.sizes import RangedSequence, ranged_sequences
+from exdbsql.replication.ranges.stock import Stock, stock_from_wire
+from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.types import codec
+
+_LARGEST_BATCH: Final = 16_384
+_BATCH_SHARE: Final = 16
+"""A crash loses at most this fraction of the unused values."""
+
+
+class RangeDisk(Protocol):
+    """Durable storage for the ranges of a node."""
+
+    def read(self) -> tuple[list[Any], bool]:
+        """The content, and whether it was copied since it was written."""
+
+    def write(self, content: list[Any]) -> None:
+        """Replace the content atomically and durably."""
+
+
+class OwnRanges:
+    """The ranges of one node. Thread-safe. A method that writes to the disk may raise OperationalError.
+
+    Args:
+        disk: None on an in-memory node.
+        cluster: returns the ID of the node's cluster, or 0 if it is unknown.
+        on_batch: called when a request may have become due.
+    """
+
+    def __init__(
+        self, engine: Engine, disk: RangeDisk | None, cluster: Callable[[], int], on_batch: Callable[[], None]
+    ) -> None:
+        self._engine, self._disk, self._cluster, self._on_batch = engine, disk, cluster, on_batch
+        self._lock = new_lock()
+        self._ranged: tuple[Dictionary | None, dict[int, RangedSequence]] = (None, {})
+        self._saved, is_copy = ([], False) if disk is None else disk.read()
+        self._stocks = {sequence_id: stock_from_wire(wire) for sequence_id, wire in self._saved}
+        if is_copy:  # The original may have given out more values, and the cluster may be out of reach.
+            for stock in self._stocks.values():
+                stock.skip_half()
+
+    @property
+    def ranged(self) -> dict[int, RangedSequence]:
+        """The committed sequences that have ranges, by ID."""
+        known, dictionary = self._ranged, self._engine.dictionary
+        if known[0] is not dictionary:
+            known = self._ranged = dictionary, ranged_sequences(dictionary)
+        return known[1]
+
+    def next(self, sequence: Sequence) -> int | None:
+        """The next value, or None if this node has none."""
+        with self._lock:
+            stock = self._stock(sequence)
+            batch = stock.batch or self._next_batch(stock)
+            stock.batch = batch[1:]
+            return batch.start if batch else None
+
+    def _next_batch(self, stock: Stock) -> range:
+        if batch := stock.take(min(stock.batch_size, stock.left // _BATCH_SHARE + 1)):
+            stock.batch = batch
+            self._save_batch(stock)
+            stock.batch_size, stock.is_reported = min(2 * stock.batch_size, _LARGEST_BATCH), self._disk is None
+            self._on_batch()
+        return batch
+
+    def _save_batch(self, stock: Stock) -> None:
+        try:
+            self._save()
+        except BaseException:
+            stock.put_back()
+            raise
+
+    def at_hand(self, sequence_id: int) -> int:
+        """About how many values need neither the disk nor the cluster. This method never waits."""
+        stock, ledger = self._stocks.get(sequence_id), self._engine.sequences.ledgers.get(sequence_id, NEW_LEDGER)
+        return 0 if stock is None or stock.resets != ledger.resets else len(stock.batch)
+
+    def is_exhausted(self, ranged: RangedSequence) -> bool:
+        """Whether this node has no value, and can get none."""
+        with self._lock:
+            stock = self._stock(ranged.sequence)
+            return not (stock.left or stock.is_asking or self._wanted(ranged, stock))
+
+    def _stock(self, sequence: Sequence) -> Stock:
+        stock, cluster = self._stocks.get(sequence.id), self._cluster()
+        if stock is None or cluster not in (0, stock.cluster):
+            foreign = (*stock.foreign, *stock.intervals) if stock and stock.name == sequence.name else ()
+            stock = self._stocks[sequence.id] = Stock(sequence.name, cluster, foreign=foreign)
+        ledger = self._engine.sequences.ledgers.get(sequence.id, NEW_LEDGER)
+        if stock.followed[0] is not ledger or stock.followed[1] is not sequence:
+            stock.follow(self._engine.node_id, ledger, sequence)
+        return stock
+
+    def save(self) -> None:
+        """Adopt and save the ranges that the log has granted."""
+        with self._lock:
+            for ranged in self.ranged.values():
+                self._stock(ranged.sequence)
+            self._save()
+
+    def command(self) -> bytes | None:
+        """The log entry with the requests that are due, if any. The node must have caught up since its start."""
+        with self._lock:
+            requests, ranged = [], self.ranged
+            for sequence_id in sorted({*self._stocks, *ranged}):
+                if (sequence := self._engine.dictionary.sequence_by_id(sequence_id)) is None:
+                    self._stocks.pop(sequence_id, None)
+                elif (request := self._request(sequence, ranged.get(sequence_id))) is not None:
+                    requests.append([*request])
+            self._save()
+            return codec.pack([RANGES, *requests]) if requests else None
+
+    def _request(self, sequence: Sequence, ranged: RangedSequence | None) -> RangeRequest | None:
+        stock, size, margin = self._stock(sequence), 0, 0
+        ledger = self._engine.sequences.ledgers.get(sequence.id, NEW_LEDGER)
+        stock.resets = min(stock.resets, ledger.resets)  # A joining node has followed its former cluster's ledger.
+        if ranged is not None:
+            size, margin = self._wanted(ranged, stock), ranged.margin(upcoming_of(self._engine.sequences, sequence))
+        if stock.ranges and (ranged is None or not stock.left):
+            stock.clear()
+        elif not size and stock.is_reported and not stock.is_asking:
+            return None
+        stock.serial, stock.is_asking, stock.is_reported = stock.serial + 1, True, True
+        return RangeRequest(
+            sequence.id, stock.cluster, stock.serial, stock.resets, size, margin, stock.intervals, stock.foreign
+        )
+
+    def _wanted(self, ranged: RangedSequence, stock: Stock) -> int:
+        """The size of the range to ask for. It is 0 if the stock suffices or the sequence is exhausted."""
+        values, sequence = self._engine.sequences, ranged.sequence
+        ledger, upcoming = values.ledgers.get(sequence.id, NEW_LEDGER), upcoming_of(values, sequence)
+        has_more = sequence.cycle or sequence.minimum <= upcoming <= sequence.maximum
+        uses_free = ledger.reset_by == self._engine.node_id if ledger.is_owed else not has_more
+        if uses_free and (free := fitted(ledger.free, sequence)):
+            upcoming = free.start
+        elif not has_more:
+            return 0
+        size = ranged.size(upcoming, is_durable=self._disk is not None)
+        return size if 2 * stock.left < size else 0
+
+    def _save(self) -> None:
+        if self._disk is not None:
+            content = [[sequence_id, stock.to_wire()] for sequence_id, stock in self._stocks.items()]
+            if content != self._saved:
+                self._saved = []  # A write that fails may still have replaced the content.
+                self._disk.write(content)
+                self._saved = content
+
+    def close(self) -> None:
+        """Save the exact positions, so that a restart skips no values. No value is given out afterwards."""
+        with self._lock:
+            try:
+                for stock in self._stocks.values():
+                    stock.put_back()
+                self._save()
+            finally:
+                self._disk, self._stocks = None, {}

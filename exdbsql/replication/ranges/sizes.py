@@ -1,0 +1,107 @@
+"""Decides which sequences are divided into ranges, and how large a range is.
+
+A range is a fixed share of the remaining values. Ranges therefore shrink as a sequence approaches its end.
+"""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from exdbsql.engine.txn.sequences import BLOCK, LARGEST_BLOCK
+from exdbsql.replication.ranges.intervals import ends
+from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.references import referenced_relations
+from exdbsql.schema.model.table import REPLICATED, Column, Sequence, Table
+
+LARGEST_RANGE: Final = 10**10
+"""Lasts three years at 100 values a second. 900,000 such ranges fit below 2**53."""
+
+_DURABLE_SHARE: Final = 128
+_MEMORY_SHARE: Final = 4096
+"""An in-memory node loses its range at each restart."""
+
+_MARGIN_SHARE: Final = 6
+_MARGIN_RANGES: Final = 1000
+_PLAIN_CALL: Final = re.compile(r"nextval\((CAST\()?'[^']*'(::\w+| AS \w+\))?\)", re.IGNORECASE)
+_named_in: Final = text_cache(1024)(referenced_relations)
+
+
+class RangedSequence(NamedTuple):
+    """A sequence that fills a column of a LOCAL or DISTRIBUTED table.
+
+    Attributes:
+        last: the last value that fits the sequence and all columns that store its values.
+        largest: the most values in one range.
+        is_shared: whether it also fills a column of a replicated table.
+    """
+
+    sequence: Sequence
+    last: int
+    largest: int
+    is_shared: bool
+
+    def size(self, upcoming: int, *, is_durable: bool) -> int:
+        """The number of values in a range that starts at `upcoming`."""
+        share = self._left(upcoming) // (_DURABLE_SHARE if is_durable else _MEMORY_SHARE)
+        return max(BLOCK, _rounded(min(share, self.largest)))
+
+    def margin(self, upcoming: int) -> int:
+        """The number of values to skip because a lost part of the log may have granted them."""
+        return _rounded(min(self._left(upcoming) // _MARGIN_SHARE, self.largest * _MARGIN_RANGES))
+
+    def _left(self, upcoming: int) -> int:
+        sequence = self.sequence
+        return max(0, (self.last - (sequence.start if sequence.cycle else upcoming)) // sequence.increment)
+
+
+def _rounded(number: int) -> int:
+    """Round down to one significant digit, so that keys are easy to read."""
+    unit: int = 10 ** (len(str(number)) - 1)
+    return number - number % unit
+
+
+def ranged_sequences(dictionary: Dictionary) -> dict[int, RangedSequence]:
+    """The sequences with ranges, by ID. A sequence with too few values to divide keeps its blocks."""
+    if not dictionary.sequences or all(table.kind is REPLICATED for table in dictionary.tables.values()):
+        return {}
+    uses: defaultdict[Sequence, list[tuple[Table, Column]]] = defaultdict(list)
+    for sequence, table, column in _uses(dictionary):
+        uses[sequence].append((table, column))
+    return {
+        sequence.id: _ranged(dictionary, sequence, columns)
+        for sequence, columns in uses.items()
+        if any(table.kind is not REPLICATED for table, _ in columns)
+        and (sequence.maximum - sequence.minimum) // abs(sequence.increment) >= BLOCK * _DURABLE_SHARE
+    }
+
+
+def _uses(dictionary: Dictionary) -> Iterator[tuple[Sequence, Table, Column]]:
+    owned = {sequence.owned_by: name for name, sequence in dictionary.sequences.items()}
+    for table in dictionary.tables.values():
+        for column in table.columns:
+            default = column.default
+            for name in {owned.get((table.name, column.name), ""), *(_named_in(default) if default else ())}:
+                if name in dictionary.sequences:
+                    yield dictionary.sequences[name], table, column
+
+
+def _ranged(dictionary: Dictionary, sequence: Sequence, uses: list[tuple[Table, Column]]) -> RangedSequence:
+    low, high, largest = sequence.minimum, sequence.maximum, LARGEST_RANGE
+    for table, column in uses:
+        default = column.default
+        if column.type.integer_range is None or (default and not _PLAIN_CALL.fullmatch(default)):
+            largest = LARGEST_BLOCK  # The room is unknown, as in lpad(nextval('s')::text, 6).
+        for storing in (column, *_referencing(dictionary, table, column)):
+            lowest, highest = storing.type.integer_range or (low, high)
+            low, high = max(low, lowest), min(high, highest)
+    is_shared = any(table.kind is REPLICATED for table, _ in uses)
+    return RangedSequence(sequence, ends((low, high), sequence.increment)[1], largest, is_shared)
+
+
+def _referencing(dictionary: Dictionary, parent: Table, column: Column) -> Iterator[Column]:
+    for child in dictionary.tables.values():
+        for key in child.foreign_keys:
+            if key.parent == parent.name and column.name in key.parent_columns:
+                yield child.column(key.columns[key.parent_columns.index(column.name)])
