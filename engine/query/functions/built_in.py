@@ -17,6 +17,7 @@ from exdbsql.engine.query.functions import (
     session_functions,
     standard_casts,
     text_functions,
+    uuid_functions,
 )
 from exdbsql.engine.query.functions.registry import Module, Registry
 
@@ -24,6 +25,7 @@ _MODULES: Final = (
     standard_casts.MODULE,
     identifier_casts.MODULE,
     Module(scalar.FUNCTIONS),
+    Module(uuid_functions.FUNCTIONS),
     Module(session_functions.FUNCTIONS),
     Module(coordination_functions.FUNCTIONS),
     Module(catalog_functions.FUNCTIONS),

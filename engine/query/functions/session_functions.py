@@ -5,14 +5,13 @@ from datetime import UTC, datetime, timedelta
 from math import isnan
 from time import monotonic, sleep
 from typing import Any, Final
-from uuid import uuid4
 from zoneinfo import ZoneInfo
 
 from exdbsql.engine.query.functions import monitoring_functions
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.schema.base.outside_data import zone_names
 from exdbsql.schema.base.preemption import give_way
-from exdbsql.schema.types.sql_types import BOOLEAN, DOUBLE, INTEGER, INTERVAL, TEXT, TIMESTAMPTZ, UUID, array_of
+from exdbsql.schema.types.sql_types import BOOLEAN, DOUBLE, INTEGER, INTERVAL, TEXT, TIMESTAMPTZ, array_of
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.interval_arithmetic import add_interval
@@ -73,23 +72,7 @@ def _zones() -> list[tuple[Any, ...]]:
     ]
 
 
-def _random_uuid(transaction: Any) -> Any:
-    return uuid4() if transaction is None else transaction.given_values.random_uuid()
-
-
-RANDOM_UUID: Final = Function(
-    "gen_random_uuid",
-    (),
-    UUID,
-    "random_uuid(txn)",
-    names=(("random_uuid", _random_uuid),),
-    volatility="volatile",
-    is_quick=True,
-)
-"""Streamed queries recognize its template, so a copy under another name is as fast."""
-
 FUNCTIONS: Final = [
-    RANDOM_UUID,
     *(
         Function(name, (t,), TEXT, "pg_sleep(txn, {0})", names=(("pg_sleep", _sleep),), volatility="volatile")
         for name, t in (("pg_sleep", DOUBLE), ("pg_sleep_for", INTERVAL), ("pg_sleep_until", TIMESTAMPTZ))

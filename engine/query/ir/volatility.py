@@ -130,7 +130,7 @@ def volatile_functions(value: Any) -> frozenset[str]:
     return frozenset(
         item.name
         for item in walk(value)
-        if isinstance(item, Call) and item.name not in ("random", "gen_random_uuid")
+        if isinstance(item, Call) and item.name not in ("random", "gen_random_uuid", "uuidv4")
         if item.volatility == "volatile" or item.template.startswith("own_")
     )
 

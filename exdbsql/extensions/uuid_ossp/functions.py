@@ -7,8 +7,8 @@ from typing import Final
 
 from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.repeatable import repeatable
-from exdbsql.engine.query.functions.session_functions import RANDOM_UUID
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.query.functions.uuid_functions import RANDOM_UUID
 from exdbsql.schema.types.sql_types import TEXT, UUID
 
 _LOCAL_MULTICAST: Final = 0x03 << 40

@@ -10,6 +10,7 @@ from exdbsql.schema.syntax import nodes as syntax
 _PATH: Final = "target path vars={} silent=false"
 _PARAMETERS: Final = {
     "make_interval": "years=0 months=0 weeks=0 days=0 hours=0 mins=0 secs=0",
+    "uuidv7": "shift",
     "make_date": "year month day",
     "make_time": "hour min sec",
     "make_timestamp": "year month mday hour min sec",

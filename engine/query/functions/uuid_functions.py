@@ -1,0 +1,37 @@
+"""Functions that make and inspect UUIDs."""
+
+from dataclasses import replace
+from typing import Any, Final
+
+from exdbsql.engine.query.functions.repeatable import repeatable
+from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.schema.types.sql_types import INTERVAL, SMALLINT, TIMESTAMPTZ, UUID
+from exdbsql.schema.values import uuids
+
+
+def _random_uuid(transaction: Any) -> Any:
+    return uuids.random_uuid() if transaction is None else transaction.given_values.random_uuid()
+
+
+RANDOM_UUID: Final = Function(
+    "gen_random_uuid",
+    (),
+    UUID,
+    "random_uuid(txn)",
+    names=(("random_uuid", _random_uuid),),
+    volatility="volatile",
+    is_quick=True,
+)
+"""Streamed queries recognize its template, so a copy under another name is as fast."""
+
+_SINCE_POSTGRESQL_17: Final = (
+    replace(RANDOM_UUID, name="uuidv4"),
+    *(replace(repeatable("uuidv7", args, UUID, uuids.time_ordered_uuid), is_quick=True) for args in ((), (INTERVAL,))),
+    Function.by("uuid_extract_timestamp", (UUID,), TIMESTAMPTZ, uuids.timestamp_of, nullable=True),
+    Function.by("uuid_extract_version", (UUID,), SMALLINT, uuids.version_of, nullable=True),
+)
+
+FUNCTIONS: Final = (RANDOM_UUID, *_SINCE_POSTGRESQL_17)
+
+YIELDING_NAMES: Final = frozenset(function.name for function in _SINCE_POSTGRESQL_17)
+"""Applications for PostgreSQL 15 define these functions themselves, so a routine that fits a call takes precedence."""
