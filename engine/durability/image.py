@@ -10,6 +10,7 @@
     ["dots", table id, [[key, origin, counter], ...]]                of DISTRIBUTED tables, any number
     ["vector", table id, knowledge, floor]                           of DISTRIBUTED tables
     ["sequences", [[id, next value], ...]]
+    ["row ids", last id]                                             with a DISTRIBUTED table without a primary key
     ["end", number of rows]
 
 On a cluster node, the image contains only LOCAL and DISTRIBUTED rows.
@@ -26,6 +27,7 @@ from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.table_reader import pinned_chunks, row_chunks, rows_per_chunk
 from exdbsql.engine.mvcc.disk.dots import DiskDots, open_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore, open_saved
+from exdbsql.engine.mvcc.row_ids import ships_row_ids
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Block
 from exdbsql.engine.txn.transaction import Transaction
@@ -78,7 +80,9 @@ def image(
         if (dots := store.distributed) is not None
     ]
     definitions = dictionary_to_wire(database.dictionary) if kinds == ALL else None
-    head = pack(["head", FORMAT, transaction.position, definitions])
+    heads = [pack(["head", FORMAT, transaction.position, definitions])]
+    if database.records_layouts and any(map(ships_row_ids, stores)):
+        heads.append(pack(["row ids", next(database.row_ids.unused)]))
     sequences = database.sequences.as_kept() if kinds == ALL else []
     references = []
     if saved is not None:
@@ -92,7 +96,7 @@ def image(
             pack(["saved", one.definition.id, one.saved_state()]) for one in stores if isinstance(one, DiskStore)
         ]
         stores = [store for store in stores if not store.is_on_disk]
-    chunks = _chunks(transaction, [head, *references], stores, numbered, sequences, by_column)
+    chunks = _chunks(transaction, [*heads, *references], stores, numbered, sequences, by_column)
     next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
     return chunks
 
@@ -215,6 +219,10 @@ def _load_sequences(database: "Database", upcoming: Any) -> None:
     database.sequences.replace(dict(upcoming))
 
 
+def _load_row_ids(database: "Database", last: int) -> None:
+    database.row_ids.continue_after([last])
+
+
 _LOADERS: Final[Mapping[str, Callable[..., None]]] = {
     "head": _load_head,
     "saved": _load_saved,
@@ -222,4 +230,5 @@ _LOADERS: Final[Mapping[str, Callable[..., None]]] = {
     "dots": _load_dots,
     "vector": _load_vector,
     "sequences": _load_sequences,
+    "row ids": _load_row_ids,
 }

@@ -13,6 +13,7 @@ from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.logged_parts import LoggedParts, Parts
 from exdbsql.engine.log.redo import SPILLED, take_in
 from exdbsql.engine.mvcc.empty_stack import with_room
+from exdbsql.engine.mvcc.row_ids import ships_row_ids
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import DotRun, StoreDots
@@ -151,7 +152,11 @@ class Replay:
         self._database.exchange.install_again(operation, dict(first_dots))
 
     def _changes(self, changes: Sequence[Any]) -> Changes:
-        return [(store := self._store(one), self._writes(keys, rows, store)) for one, keys, rows in changes]
+        made: Changes = [(store := self._store(one), self._writes(keys, rows, store)) for one, keys, rows in changes]
+        for store, writes in made:
+            if ships_row_ids(store):
+                self._database.row_ids.continue_after(writes)
+        return made
 
     def _written(self, changes: Sequence[Any]) -> Written:
         return {table_id: self._writes(keys, rows) for table_id, keys, rows in changes}

@@ -2,7 +2,10 @@
 
 Ids must be unique across nodes without coordination. A standalone database counts from 1. In a cluster, an id is the
 sum of ``(node id + 1) << 52``, the process start time in milliseconds since 2025 ``<< 12``, and a counter. A restarted
-node could repeat an id only if its previous incarnation averaged more than 4,096 inserts per millisecond.
+node could repeat an id only if its clock went back, or it averaged more than 4,096 inserts per millisecond.
+
+An id in a DISTRIBUTED table lives on in other nodes after its row and its dot have vanished here. Recovery therefore
+also continues after the ids in the checkpoint and in the log, whatever the clock says.
 """
 
 import time
@@ -15,15 +18,17 @@ if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
 
 _EPOCH_2025_MS: Final = 1_735_689_600_000
+_NODE_SHIFT: Final = 52
 
 
 class RowIds:
     """A thread-safe row id allocator. ``next(unused)`` allocates one id in one atomic call."""
 
-    __slots__ = ("unused",)
+    __slots__ = ("_prefix", "unused")
 
     def __init__(self) -> None:
         self.unused = count(1)
+        self._prefix = 0
 
     def _skip_to(self, first: int) -> None:
         """No concurrent allocation can reach `first`: either no session is open, or it is far ahead."""
@@ -44,10 +49,21 @@ class RowIds:
         highest = max((key for key in chain.from_iterable(keys) if type(key) is int), default=0)
         self._skip_to(highest + 1)
 
+    def continue_after(self, keys: Iterable[object]) -> None:
+        """During recovery, skip those of the ids that this node has allocated."""
+        own = (key for key in keys if type(key) is int and key >> _NODE_SHIFT == self._prefix)
+        self._skip_to(max(own, default=0) + 1)
+
     def enter_cluster(self, node_id: int) -> None:
         """Switch to ids that are unique across nodes and incarnations."""
         since = max(int(time.time() * 1000) - _EPOCH_2025_MS, 0)
-        self._skip_to(((node_id + 1) << 52) + (since << 12))
+        self._prefix = node_id + 1
+        self._skip_to((self._prefix << _NODE_SHIFT) + (since << 12))
+
+
+def ships_row_ids(store: "TableStore") -> bool:
+    """Whether a table is DISTRIBUTED and has no primary key."""
+    return store.key_of is None and store.distributed is not None
 
 
 def _last_key(contents: "Contents") -> list[object]:
