@@ -42,9 +42,6 @@ STAGED_COMMITS: Final = 3
 SITE_LINKS: Final = 3
 """Connections with a node that cannot be dialled. Only the peer needs this level."""
 
-SEQUENCE_RANGES: Final = 3
-"""Entries that grant ranges of sequences to nodes, and their ledgers in snapshots."""
-
 SUPPORTED_LEVEL: Final = 3
 """The highest level of this version. A level includes all lower ones."""
 

@@ -26,7 +26,7 @@ from functools import partial
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
-from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL, SEQUENCE_RANGES
+from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builder, Builds
@@ -46,6 +46,7 @@ from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.incoming_state import IncomingState
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.replication.staged_rows import IncomingRows, OutgoingRows, add_staged_rows
 from exdbsql.replication.stages import DISCARD, JOIN, PART, STAGING, Stage, Stages, discarded_conflict
 from exdbsql.schema.ddl.parser import parse_ddl

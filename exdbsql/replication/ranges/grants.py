@@ -15,6 +15,9 @@ from exdbsql.replication.ranges.intervals import ends, fitted, interval_of, step
 from exdbsql.schema.errors import DataError, ProtocolError
 from exdbsql.schema.model.table import Sequence
 
+SEQUENCE_RANGES: Final = 3
+"""The feature level of these entries, and of ledgers in snapshots."""
+
 RANGES: Final = "ranges"
 NEW_LEDGER: Final = Ledger()
 NO_HOLDING: Final = Holding()

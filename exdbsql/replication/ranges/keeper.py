@@ -7,11 +7,11 @@ from pathlib import Path
 from threading import Event, Thread
 from typing import Final
 
-from exdbsql.cluster.features import SEQUENCE_RANGES
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.threads.fibers import holding
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.sequences import exhausted
+from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.replication.ranges.own_ranges import OwnRanges
 from exdbsql.replication.ranges.range_file import RangeFile
 from exdbsql.schema.base.locks import new_lock

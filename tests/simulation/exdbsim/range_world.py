@@ -13,10 +13,10 @@ from random import Random
 
 from exdbsim.checks import Violation
 from exdbsim.engine_machine import dictionary_of
-from exdbsql.cluster.features import SEQUENCE_RANGES
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.database import Database
 from exdbsql.replication.logged_sequences import SET
+from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.replication.ranges.own_ranges import OwnRanges
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.errors import OperationalError
