@@ -3,7 +3,7 @@
 A range is half-open, and None is no bound. The key of a table without a primary key is its row id.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from itertools import islice
 from time import sleep
@@ -11,12 +11,14 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot, covers
+from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn.index_scan import scan
 from exdbsql.engine.txn.reads import NEWEST_READS
 from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.preemption import give_way, yielding
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ConflictError
@@ -27,12 +29,12 @@ _POLL_S: Final = 0.01
 
 
 class RangeRows(NamedTuple):
-    """The rows of a range at one instant. `dots` and `vector` are empty unless the table is DISTRIBUTED."""
+    """The rows of a range at one instant. `dots` and `knowledge` are empty unless the table is DISTRIBUTED."""
 
     keys: Sequence[Key]
     rows: Sequence[Row]
     dots: Sequence[Dot]
-    vector: dict[int, int]
+    knowledge: Knowledge
 
 
 def altered(name: str) -> ConflictError:
@@ -94,13 +96,25 @@ class KeyRanges:
         finally:
             reader.end()
 
-    def changes_unknown_to(self, keys: Sequence[Key], vector: Mapping[int, int]) -> tuple[list[int], dict[int, int]]:
-        """The positions of the keys whose row or tombstone `vector` does not cover, and this node's vector."""
-        dots = self._store.distributed
-        if dots is None:
-            return [], {}
-        found, own = self._locked(lambda: (dots.get_many(keys), dict(dots.vector)))
-        return [at for at, dot in enumerate(found) if dot is not None and not covers(vector, dot)], own
+    def changes_unknown_to(
+        self, keys: Sequence[Key], other: Knowledge
+    ) -> tuple[list[tuple[int, Dot, bool]], Knowledge]:
+        """The rows and tombstones of these keys that another node may not hold, and this node's knowledge.
+
+        Each has its position, its dot, and whether the other node's filters have kept it from seeing that row.
+        """
+        store = self._store
+        theirs = Causality(-1, other, partial(self._exchange.compile_filter, store))
+
+        def read() -> tuple[list[tuple[int, Dot, bool]], Knowledge]:
+            if (dots := store.distributed) is None:
+                return [], Knowledge()
+            found = {at: dot for at, dot in enumerate(dots.get_many(keys)) if dot is not None and dot not in other.held}
+            rows = zip(found.items(), store.get_many([keys[at] for at in found]), strict=True)
+            changes = [(at, dot, row is not None and not theirs.has_seen(dot, row)) for (at, dot), row in rows]
+            return changes, dots.knowledge
+
+        return self._locked(read)
 
 
 def _read_on_disk(store: TableStore, low: int | None, high: int | None) -> RangeRows | None:
@@ -117,5 +131,5 @@ def _with_dots(store: TableStore, items: Iterable[tuple[Key, Row | None]]) -> Ra
     found = {key: row for key, row in items if row is not None}
     keys, rows, dots = list(found), list(found.values()), store.distributed
     if dots is None:
-        return RangeRows(keys, rows, (), {})
-    return RangeRows(keys, rows, list(filter(None, dots.get_many(keys))), dict(dots.vector))
+        return RangeRows(keys, rows, (), Knowledge())
+    return RangeRows(keys, rows, list(filter(None, dots.get_many(keys))), dots.knowledge)

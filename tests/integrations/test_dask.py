@@ -151,6 +151,42 @@ def test_an_unresolved_conflict_is_an_error(nodes, url, change):
     assert rows(frame) == [(1, "mine")]
 
 
+@pytest.mark.parametrize("hub_id", [0, 2])
+def test_filtered_rows_are_read_once(nodes, url, hub_id):
+    hub, site = nodes[hub_id], nodes[1]
+    hub.execute("CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY, v text)")
+    hub.execute("INSERT INTO t VALUES (1, 'in'), (2, 'in'), (3, 'in'), (4, 'in'), (5, 'out')")
+    hub.execute("SCATTER t WHERE v = 'in' TO 1")
+    site.execute("UPDATE t SET v = 'site' WHERE id = 2")
+    site.execute("DELETE FROM t WHERE id = 3")
+    hub.execute("UPDATE t SET v = 'hub' WHERE id = 4")
+    assert rows(read_table(url, "t")) == [(1, "in"), (2, "site"), (4, "hub"), (5, "out")]
+    assert rows(read_table(url, "t", where="v = 'in'")) == [(1, "in")]
+    site.execute("INSERT INTO t VALUES (5, 'in')")
+    with pytest.raises(exdbsql.ConflictError, match="changed independently"):
+        rows(read_table(url, "t"))
+
+
+def test_rows_that_are_evicted_during_the_read_are_read_once(nodes, url, monkeypatch):
+    site = nodes[1]
+    site.execute("CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY, v text)")
+    site.execute("INSERT INTO t SELECT n, 'old' FROM generate_series(1, 4) n")
+    frame, fetch = read_table(url, "t"), reading._fetch
+
+    def fetch_and_move(*arguments):
+        answer = fetch(*arguments)
+        site.execute("SCATTER t TO 0")
+        site.execute("EVICT t WHERE id > 2 RECEIVED BY 0")
+        return answer
+
+    with monkeypatch.context() as patch:
+        patch.setattr(reading, "_fetch", fetch_and_move)
+        assert rows(frame) == [(n, "old") for n in range(1, 5)]
+    site.execute("DELETE FROM t WHERE id = 1")
+    site.execute("INSERT INTO t VALUES (4, 'new')")
+    assert rows(frame) == [(2, "old"), (3, "old"), (4, "new")]
+
+
 def test_a_conflict_that_is_resolved_during_the_read_gives_no_duplicate(nodes, url, monkeypatch):
     a, b, _ = nodes
     a.execute("CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY, v text)")

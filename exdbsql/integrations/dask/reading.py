@@ -16,7 +16,7 @@ from exdbsql.common.result import ColumnInfo
 from exdbsql.dbapi.arrow import arrow_type, to_array
 from exdbsql.dbapi.connection import Connection
 from exdbsql.integrations.dask.segments import Segments, find_segments
-from exdbsql.integrations.dask.versions import NodeRows, newest_rows
+from exdbsql.integrations.dask.versions import NodeRows, consistent_answers, newest_rows
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InterfaceError, ProgrammingError
 from exdbsql.schema.types import codec
@@ -109,9 +109,12 @@ def _read_partition(bounds: bytes, scan: _Scan, columns: list[str]) -> Any:
     parts = []
     with ExitStack() as stack:
         connections = {node: stack.enter_context(segments.connected(node)) for node in segments.urls}
-        answers = [NodeRows(node, one, _fetch(one, scan, columns, bounds)) for node, one in connections.items()]
+        answers = consistent_answers(
+            connections,
+            lambda node: NodeRows(node, connections[node], _fetch(connections[node], scan, columns, bounds)),
+        )
         for answer in answers:
-            chosen = newest_rows(segments, answers, answer).tolist() if answer.vector else None
+            chosen = newest_rows(segments, answers, answer).tolist() if answer.knowledge else None
             parts.append(_chosen_rows(scan.segments, answer, chosen, schema))
     if not columns:
         return pd.DataFrame(index=pd.RangeIndex(sum(count for count, _ in parts)))

@@ -18,6 +18,7 @@ from exdbsql.engine.replication.pieces import slices
 from exdbsql.engine.replication.shipments import form_of
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.model.expressions import check_expression
@@ -106,7 +107,7 @@ class SegmentFunctions:
         holds = self._condition(definition, condition) if condition else None
         if not bounds:  # the client only validates its arguments
             return
-        keys, rows, dots, vector = self._ranges(store).read_range(*codec.unpack_tuples(bounds))
+        keys, rows, dots, knowledge = self._ranges(store).read_range(*codec.unpack_tuples(bounds))
         if holds is not None:
             transaction = self._database.engine.begin(read_only=True)  # for now()
             try:
@@ -114,7 +115,7 @@ class SegmentFunctions:
             finally:
                 transaction.end()
             keys, rows, dots = (list(compress(part, wanted)) for part in (keys, rows, dots))
-        yield {"dots": codec.pack(list(vector.items()))}
+        yield {"dots": codec.pack(knowledge.to_wire())}
         is_composite = _has_composite_key(store)
         for start in range(0, len(rows), _PAGE_ROWS):
             piece = slice(start, start + _PAGE_ROWS)
@@ -140,10 +141,10 @@ class SegmentFunctions:
         wanted: list[Any] = unpack_page([keys])
         if not _has_composite_key(store):
             wanted = [key for (key,) in wanted]
-        found, own = self._ranges(store).changes_unknown_to(wanted, dict(codec.unpack(vector)))
-        yield {"vector": codec.pack(list(own.items()))}
-        for at in found:
-            yield {"position": at, "key": key_text(store, wanted[at])}
+        found, own = self._ranges(store).changes_unknown_to(wanted, Knowledge.from_wire(codec.unpack(vector)))
+        yield {"vector": codec.pack(own.to_wire())}
+        for at, dot, is_excluded in found:
+            yield {"vector": codec.pack([*dot, is_excluded]), "position": at, "key": key_text(store, wanted[at])}
 
 
 def _has_composite_key(store: TableStore) -> bool:
