@@ -9,17 +9,17 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
-from exdbsql.cluster.features import SUPPORTED_LEVEL
+from exdbsql.cluster.features import PARTIAL_REPLICAS, SUPPORTED_LEVEL
 from exdbsql.cluster.information import ClusterInfo, ClusterState, ExchangeReport, NodeInfo, QuorumReport
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.exchange_tables import ExchangeTables
+from exdbsql.common.interface import Where
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
 from exdbsql.schema.model.routine_lookup import written_name
-from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import TableKind
 
 
 class SessionWait(Wait):
@@ -173,46 +173,50 @@ class NodeCalls:
         self._node.window = window
 
     def scatter(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error"
+        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Send changes of `tables` to `nodes`."""
-        return self._exchange(self._node.exchange.scatter, tables, nodes, on_conflict)
+        return self._exchange(self._node.exchange.scatter, tables, nodes, on_conflict, where)
 
     def gather(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error"
+        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Fetch changes of `tables` from `nodes`."""
-        return self._exchange(self._node.exchange.gather, tables, nodes, on_conflict)
+        return self._exchange(self._node.exchange.gather, tables, nodes, on_conflict, where)
 
     def _exchange(
-        self, call: Any, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str
+        self, call: Any, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str, where: Where
     ) -> ExchangeReport:
-        self._node.refuse_in_callback(f"{call.__name__}()")
-        self._leave_transaction_for(call.__name__.upper())
-        with self._cancellable() as wait:
-            self.replication.wait_ready()
-            tables = self._authorized(tables)
-            report: ExchangeReport = call(tables, nodes, keep=_kept_side(on_conflict), wait=wait)
+        with self._exchanging(call.__name__) as wait:
+            chosen = ExchangeTables(self._session, tables, where)
+            chosen.require("SELECT", "INSERT", "UPDATE", "DELETE")  # it reads on one node and writes on another
+            if filters := chosen.filters():
+                self._prepare_partial_replica("a row filter")
+            report: ExchangeReport = call(chosen.names, nodes, keep=_kept_side(on_conflict), wait=wait, filters=filters)
         return replace(report, travelled=_shown(report.travelled), taken=_shown(report.taken))
 
-    def _authorized(self, names: Sequence[str] | None) -> Sequence[str] | None:
-        """Check the privileges for an exchange, which reads rows on one node and changes them on another."""
-        dictionary = self._database.engine.dictionary
-        visible = Names(dictionary, self._session.names.path)
-        if isinstance(names, (list, tuple)) and all(isinstance(name, str) for name in names):
-            names = [visible.loosely(name, name.split(".", 1)) for name in names]
-        elif names is None and len(dictionary.databases) > 1:
-            own = filter(visible.in_database, dictionary.tables)
-            names = [name for name in own if dictionary.tables[name].kind is TableKind.DISTRIBUTED]
-        if dictionary.access.is_superuser(self._session.settings.current_user):
-            self._session.require_superuser("exchange rows")  # fails if the session's role was dropped
-            return names
-        if names is None:
-            names = [name for name, table in dictionary.tables.items() if table.kind is TableKind.DISTRIBUTED]
-        for name in names:
-            for privilege in ("SELECT", "INSERT", "UPDATE", "DELETE"):
-                self._session.require_privilege(dictionary.table(name), privilege)
-        return names
+    def evict(self, tables: Sequence[str], nodes: Sequence[int], where: Where = None) -> ExchangeReport:
+        """Remove the matching rows that all `nodes` have received, from this node only."""
+        with self._exchanging("evict") as wait:
+            chosen = ExchangeTables(self._session, tables, where)
+            chosen.require("DELETE")
+            predicates = chosen.predicates()
+            self._prepare_partial_replica("EVICT")
+            report: ExchangeReport = self._node.exchange.evict(predicates, nodes, chosen.check_unchanged, wait)
+        evicted, kept = ({written_name(name): n for name, n in part.items()} for part in (report.evicted, report.kept))
+        return replace(report, evicted=evicted, kept=kept)
+
+    def _prepare_partial_replica(self, feature: str) -> None:
+        self._session.renew()  # the constants of the conditions may have taken a snapshot
+        self._node.require_level(PARTIAL_REPLICAS, feature)
+
+    @contextmanager
+    def _exchanging(self, call: str) -> Iterator[Wait]:
+        self._node.refuse_in_callback(f"{call}()")
+        self._leave_transaction_for(call.upper())
+        with self._cancellable() as wait:
+            self.replication.wait_ready()
+            yield wait
 
     def _leave_transaction_for(self, what: str) -> None:
         """Let go of the snapshot, which does not see what comes; what the transaction has changed would not be shipped.

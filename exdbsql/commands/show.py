@@ -354,3 +354,14 @@ def exchange_answer(kind: str, report: ExchangeReport) -> Answer:
     """What SCATTER or GATHER moved: a row for each table and pair of nodes between which something travelled."""
     rows: list[Row] = [(*where, count) for where, count in sorted(report.travelled.items())]
     return _shape(kind, *_EXCHANGE_COLUMNS), rows, report.total, None
+
+
+def eviction_answer(report: ExchangeReport) -> Answer:
+    """The result of EVICT: for each table, the rows that it removed and the matching rows that stay."""
+    rows: list[Row] = [(table, count, report.kept[table]) for table, count in sorted(report.evicted.items())]
+    return (
+        _shape("EVICT", "table", "rows evicted:integer", "rows kept:integer"),
+        rows,
+        sum(report.evicted.values()),
+        None,
+    )

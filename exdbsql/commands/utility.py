@@ -1,4 +1,4 @@
-"""Dispatches utility statements: transaction control, SET, SHOW, DDL, SCATTER and GATHER.
+"""Dispatches utility statements: transaction control, SET, SHOW, DDL, SCATTER, GATHER and EVICT.
 
 DDL is transactional, as in PostgreSQL. SCATTER and GATHER take effect immediately on several nodes. A transaction that
 has only read releases its snapshot first. A transaction with writes rejects them (25001), because ROLLBACK could not
@@ -26,7 +26,7 @@ from exdbsql.commands.lock_table import lock_tables
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
-from exdbsql.commands.show import exchange_answer, show
+from exdbsql.commands.show import eviction_answer, exchange_answer, show
 from exdbsql.commands.syntax.control import (
     AccessText,
     Begin,
@@ -34,7 +34,6 @@ from exdbsql.commands.syntax.control import (
     Control,
     CreateTableAs,
     Discard,
-    Exchange,
     InvalidateConstraints,
     Listen,
     LockTables,
@@ -51,6 +50,7 @@ from exdbsql.commands.syntax.control import (
     Show,
     Truncate,
 )
+from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.index_problems import reindex
@@ -136,6 +136,8 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             return show(database, session, statement)
         case Exchange():
             return _exchange(session, statement)
+        case Evict(tables, nodes, where, parameters):
+            return eviction_answer(session.cluster.evict(tables, nodes, where.texts(parameters)))
         case AlterCluster():
             return alter_cluster(session, statement)
         case NoEffect():
@@ -343,7 +345,8 @@ def _discard(session: CommandSession, what: str) -> Answer:
 def _exchange(session: CommandSession, exchange: Exchange) -> Answer:
     kind = "SCATTER" if exchange.push else "GATHER"
     call = session.cluster.scatter if exchange.push else session.cluster.gather
-    return exchange_answer(kind, call(exchange.tables, exchange.nodes, exchange.keep or "error"))
+    where = exchange.where.texts(exchange.parameters)
+    return exchange_answer(kind, call(exchange.tables, exchange.nodes, exchange.keep or "error", where))
 
 
 _SHAPES: Final = {

@@ -4,7 +4,7 @@ Validation precedes sending. Otherwise a wrong type would fail in the listener t
 caller's context.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from exdbsql.cluster.parameters import MAX_NODE_ID, MAX_RANK, ClusterWindow, check_int, check_str, wrong
@@ -44,6 +44,23 @@ def check_tables(tables: Sequence[str] | None) -> list[str] | None:
 def check_nodes(nodes: Sequence[int] | None) -> list[int] | None:
     """Ids of nodes, or None for all."""
     return None if nodes is None else [check_int("nodes", one, 0, MAX_NODE_ID) for one in _listed("nodes", nodes)]
+
+
+def check_where(where: object) -> str | dict[str, str] | None:
+    """A condition, the conditions by table, or None."""
+    if where is None or isinstance(where, str):
+        return where
+    if not isinstance(where, Mapping):
+        raise wrong("where", f"expected a string or a dict, got {type(where).__name__}", '{"price": "site = 3"}')
+    return {check_str("where", table): check_str("where", condition) for table, condition in where.items()}
+
+
+def check_eviction(tables: Sequence[str], nodes: Sequence[int]) -> tuple[list[str], list[int]]:
+    """The tables and nodes of an eviction, which has no default for them."""
+    names, ids = check_tables(tables), check_nodes(nodes)
+    if names is None or not ids:
+        raise wrong("tables" if names is None else "nodes", "evict() needs them listed", 'evict(["reading"], [0])')
+    return names, ids
 
 
 def _listed(parameter: str, given: Any) -> list[Any]:

@@ -43,10 +43,12 @@ from exdbsql.common.address import DEFAULT_HTTP_ADDRESS, Address, check_host_nam
 from exdbsql.common.machine_memory import budget_bytes, size_bytes
 from exdbsql.daemon.environment import apply_overrides
 from exdbsql.engine.placement.settings import StorageSettings
+from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import decode_file
-from exdbsql.schema.errors import InterfaceError, InvalidParameterError
+from exdbsql.schema.errors import Error, InterfaceError, InvalidParameterError
 from exdbsql.schema.model.table import StorageOption
+from exdbsql.schema.syntax.parse import parse_expression
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -180,23 +182,57 @@ class BackupSection(_ScheduleSection):
     all_nodes: bool = False
 
 
-class ExchangeSection(_ScheduleSection):
-    """One ``[[scatter]]`` or ``[[gather]]``. Without `tables` or `nodes`, it covers all of them."""
-
+class _TablesSection(_ScheduleSection):
     name: str | None = Field(default=None, pattern=r"^[\w.-]+$", max_length=63)
     database: str | None = Field(default=None, min_length=1)
     tables: list[Annotated[str, Field(min_length=1)]] | None = None
     nodes: list[Annotated[int, Field(ge=0)]] | None = None
     interval: str = "1min"
-    on_conflict: Literal["error", "source", "target"] = "error"
+    where: str | dict[str, str] | None = None
 
     @field_validator("tables", "nodes", mode="before")
     @classmethod
     def _is_filled_list(cls, value: object, info: ValidationInfo) -> object:
         if not isinstance(value, list) or not value:
             example = '["reading", "app.event"]' if info.field_name == "tables" else "[0, 2]"
-            raise ValueError(f"expected a list such as {example}, not {value!r}; omit the key to mean all")
+            remedy = "" if cls is EvictSection else "; omit the key to mean all"
+            raise ValueError(f"expected a list such as {example}, not {value!r}{remedy}")
         return value
+
+    @field_validator("where", mode="before")
+    @classmethod
+    def _has_conditions(cls, value: object, info: ValidationInfo) -> object:
+        for condition in value.values() if isinstance(value, dict) and value else [value]:
+            _check_condition(condition, has_node=cls is not EvictSection)
+        tables = info.data.get("tables")
+        if isinstance(value, dict) and tables and (others := value.keys() - set(tables)):
+            raise ValueError(f"{min(others)!r} is not listed in tables")
+        return value
+
+
+class ExchangeSection(_TablesSection):
+    """One ``[[scatter]]`` or ``[[gather]]``. Without `tables` or `nodes`, it covers all of them."""
+
+    on_conflict: Literal["error", "source", "target"] = "error"
+
+
+class EvictSection(_TablesSection):
+    """One ``[[evict]]``. It removes the rows that all `nodes` have received."""
+
+    tables: list[Annotated[str, Field(min_length=1)]]
+    nodes: list[Annotated[int, Field(ge=0)]]
+
+
+def _check_condition(condition: object, *, has_node: bool) -> None:
+    """Check the syntax. The tables may not exist yet."""
+    if not isinstance(condition, str) or not condition.strip():
+        examples = '"site = 3", or one for each table such as { "shop.price" = "site = 3" }'
+        raise ValueError(f"expected a condition such as {examples}, not {condition!r}")
+    try:
+        with_parameters(parse_expression(condition), [0] * has_node)
+    except Error as error:
+        note = "; $1 is the ID of the receiving node" if has_node and {"{", "$"} & set(condition) else ""
+        raise ValueError(f"invalid condition {condition!r}: {error.message}{note}") from None
 
 
 def _seconds(duration: str) -> int:
@@ -339,9 +375,10 @@ class NodeConfig(_Section):
     backup: BackupSection | None = None
     scatter: list[ExchangeSection] = []
     gather: list[ExchangeSection] = []
+    evict: list[EvictSection] = []
     path: Path = Field(default=Path("node.toml"), exclude=True)
 
-    @field_validator("scatter", "gather", mode="before")
+    @field_validator("scatter", "gather", "evict", mode="before")
     @classmethod
     def _is_repeatable(cls, value: object, info: ValidationInfo) -> object:
         if isinstance(value, dict):
@@ -357,17 +394,21 @@ class NodeConfig(_Section):
                 raise ValueError(f"{name} needs a [cluster] section, because it exchanges rows with other nodes")
             if (highest := max(section.nodes or [0])) >= MAX_MEMBERS:  # members that joined later are not in this file
                 raise ValueError(f"{name} names node {highest}, but ids range from 0 to {MAX_MEMBERS - 1}")
+            if isinstance(section, EvictSection) and self.cluster.nodeId in section.nodes:
+                raise ValueError(f"{name} names this node; list the other nodes that keep the rows")
             if name in names:
                 raise ValueError(f"two schedules have the name {name}")
             names.add(name)
         return self
 
-    def exchanges(self) -> Iterator[tuple[str, Literal["scatter", "gather"], ExchangeSection]]:
+    def exchanges(self) -> Iterator[tuple[str, Literal["scatter", "gather", "evict"], ExchangeSection | EvictSection]]:
         """The name, command and section of each scheduled exchange. The default name is its key, as in errors."""
         for place, section in enumerate(self.scatter):
             yield section.name or f"scatter[{place}]", "scatter", section
         for place, section in enumerate(self.gather):
             yield section.name or f"gather[{place}]", "gather", section
+        for place, eviction in enumerate(self.evict):
+            yield eviction.name or f"evict[{place}]", "evict", eviction
 
     def resolve(self, name: str) -> Path:
         """A path of the configuration, relative to its file."""
@@ -475,6 +516,7 @@ _SECTIONS: dict[tuple[str, ...], type[_Section]] = {
     ("backup",): BackupSection,
     ("scatter",): ExchangeSection,
     ("gather",): ExchangeSection,
+    ("evict",): EvictSection,
     ("cluster",): ClusterSection,
     ("cluster", "nodes"): NodeSection,
     ("cluster", "window"): WindowSection,

@@ -50,7 +50,7 @@ def add_local_node(folder: Path) -> Path:
         raise _refused(f"{model.path} uses a Unix socket, and add-node needs TCP addresses")
     step = _free_step(_ports(model), {port for config in configs for port in _ports(config)})
 
-    values = {key: value for key, value in read_config(model.path).items() if key not in ("scatter", "gather")}
+    values = {key: value for key, value in read_config(model.path).items() if key not in ("scatter", "gather", "evict")}
     nodes = [*(member.model_dump() for member in members), {"addr": _shifted(own, step), "qrank": 1}]
     values["cluster"] |= {"nodeId": node_id, "nodes": nodes}
     for section, address in _listeners(model):

@@ -28,7 +28,7 @@ from exdbsql.common.address import Address, parse_address
 from exdbsql.common.machine_memory import budget_bytes
 from exdbsql.common.schedule import Schedule, running
 from exdbsql.daemon.authentication import auth_policy
-from exdbsql.daemon.config import NodeConfig
+from exdbsql.daemon.config import ExchangeSection, NodeConfig
 from exdbsql.daemon.log_writer import Output
 from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
@@ -223,7 +223,8 @@ def _schedules(config: NodeConfig, database: Database) -> Iterator[Schedule]:
             interval_s=exchange.interval_s,
             tables=exchange.tables,
             nodes=exchange.nodes,
-            on_conflict=exchange.on_conflict,
+            where=exchange.where,
+            on_conflict=exchange.on_conflict if isinstance(exchange, ExchangeSection) else "error",
             database_name=exchange.database,
         )
     section = config.backup

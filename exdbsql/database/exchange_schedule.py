@@ -1,7 +1,8 @@
-"""Runs SCATTER or GATHER at a fixed interval.
+"""Runs SCATTER, GATHER or EVICT at a fixed interval.
 
 Each other node gets an exchange of its own. One exchange for all would be atomic, so a single offline node or conflict
-would stop every delivery. The usable tables stay together, which keeps their foreign keys intact.
+would stop every delivery. The usable tables stay together, which keeps their foreign keys intact. An eviction names
+all its nodes at once, because a row must have reached each of them.
 """
 
 import logging
@@ -13,13 +14,18 @@ from dataclasses import replace
 from time import monotonic, time
 from typing import Final, Literal
 
-from exdbsql.common.schedule import START_S, Schedule
+from exdbsql.common.interface import Where
+from exdbsql.common.schedule import START_S
 from exdbsql.database.database import Database
+from exdbsql.database.node_schedule import Nodes, NodeSchedule
+from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.monitoring.status_types import ExchangeStatus
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import ClusterError, ConflictError, Error, InternalError, ProgrammingError
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.session.session import Session
 
 log = logging.getLogger("exdbsql.exchange")
@@ -30,13 +36,16 @@ REMINDER_S: Final = 600.0
 _PAUSES_S: Final = (0.05, 0.2, 0.8)
 """The mean pauses before an exchange is repeated, because another exchange or commit had reserved one of its rows."""
 
+_PREPOSITIONS: Final = {"scatter": "to", "gather": "from", "evict": "of rows received by"}
 
-class ExchangeSchedule(Schedule):
-    """One ``[[scatter]]`` or ``[[gather]]`` of a cluster node. It runs as the superuser.
+
+class ExchangeSchedule(NodeSchedule):
+    """One ``[[scatter]]``, ``[[gather]]`` or ``[[evict]]`` of a cluster node. It runs as the superuser.
 
     Args:
         name: identifies the schedule in the log, the status and the metrics.
         tables, nodes, on_conflict: as for `Connection.scatter`, but ``nodes=None`` includes offline members.
+        where: as there. In an exchange, ``$1`` is the ID of the receiving node.
         database_name: the database of the tables, or None for the default one.
     """
 
@@ -44,11 +53,12 @@ class ExchangeSchedule(Schedule):
         self,
         database: Database,
         name: str,
-        command: Literal["scatter", "gather"],
+        command: Literal["scatter", "gather", "evict"],
         *,
         interval_s: float,
         tables: Sequence[str] | None = None,
         nodes: Sequence[int] | None = None,
+        where: Where = None,
         on_conflict: str = "error",
         database_name: str | None = None,
     ) -> None:
@@ -56,78 +66,81 @@ class ExchangeSchedule(Schedule):
         assert database.replication is not None
         self._database, self._node = database, database.replication.node
         self._name, self._command, self._database_name = name, command, database_name
-        self._tables, self._nodes, self._on_conflict = tables, nodes, on_conflict
-        self._session: Session | None = None
+        self._tables, self._nodes, self._where, self._on_conflict = tables, nodes, where, on_conflict
+        self._sessions: dict[Nodes, Session] = {}
+        self._lock = new_lock()  # guards the statuses
         self._starting_until = monotonic() + START_S
         self._logged_at: dict[tuple[int, str, bool], float] = {}
         self._logged_as_failing: set[int] = set()
         self._statuses: dict[int, ExchangeStatus] = {}
-        self._follow_members()
-
-    def run_once(self) -> bool:
-        """Exchange rows with each node. Return whether all exchanges succeeded."""
-        self._follow_members()
-        return self._run_with(list(self._statuses))
-
-    def retry(self) -> bool:
-        """Repeat the exchanges that failed. The other nodes keep their interval."""
-        self._follow_members()
-        return self._run_with([node for node, status in self._statuses.items() if status.is_failing])
+        self.targets()
 
     def stop(self) -> None:
-        """Also cancel a running exchange."""
+        """Also cancel the running exchanges."""
         super().stop()
-        if (session := self._session) is not None:
+        for session in self._sessions.copy().values():
             session.cancel()
 
-    def _follow_members(self) -> None:
+    def targets(self) -> list[Nodes]:
+        """Return the nodes of each exchange. The statuses follow the members."""
         members = self._node.quorum_report().members
-        nodes = self._nodes or [member.node_id for member in members if member.state != "unlinked"]
-        self._statuses = {
-            node: self._statuses.get(node) or ExchangeStatus(self._name, self._command, node, self.interval_s)
-            for node in nodes
-            if node != self._node.node_id
-        }
-        self._publish()
+        listed = self._nodes or [member.node_id for member in members if member.state != "unlinked"]
+        nodes = [node for node in dict.fromkeys(listed) if node != self._node.node_id]
+        with self._lock:
+            self._statuses = {
+                node: self._statuses.get(node) or ExchangeStatus(self._name, self._command, node, self.interval_s)
+                for node in nodes
+            }
+            self._publish()
+        return [tuple(nodes)] if self._command == "evict" else [(node,) for node in nodes]
+
+    def reachable(self) -> set[int]:
+        """Return the connected nodes, or none while this node is joining."""
+        return set() if self._database.is_joining else {one.node_id for one in self._node.active_nodes()}
 
     def _publish(self) -> None:
         self._database.statistics.exchanges[self._name] = tuple(self._statuses.values())
 
-    def _run_with(self, nodes: list[int]) -> bool:
-        for node in nodes:
-            if not self.stopped.is_set() and not self._is_awaited(node):
-                rows, errors = self._exchange(node)
-                if not self.stopped.is_set():
+    def run_with(self, nodes: Nodes) -> bool:
+        """Run one exchange and record its outcome. Return False if it failed."""
+        if self.stopped.is_set() or any(map(self._is_awaited, nodes)):
+            return True
+        rows, errors = self._exchange(nodes)
+        with self._lock:
+            for node in nodes:
+                if node in self._statuses and not self.stopped.is_set():
                     self._record(node, rows, errors)
-        return not any(status.is_failing for status in self._statuses.values())
+        return not errors
 
     def _is_awaited(self, node: int) -> bool:
         """Whether this node is starting and has yet to reach `node`. That is no failure."""
-        if monotonic() >= self._starting_until or self._statuses[node].successes or self._statuses[node].failures:
+        status = self._statuses.get(node)
+        if monotonic() >= self._starting_until or status is None or status.successes or status.failures:
             return False
-        return self._database.is_joining or not self._is_connected(node)
+        return node not in self.reachable()
 
-    def _is_connected(self, node: int) -> bool:
-        return any(one.node_id == node for one in self._node.active_nodes())
+    def _check_reachable(self, node: int) -> None:
+        if self._database.is_joining:
+            raise ClusterError("this node has not joined its cluster")
+        if all(member.node_id != node for member in self._node.quorum_report().members):
+            raise ClusterError(f"node {node} is not a member of the cluster")
+        if node not in self.reachable():
+            raise ClusterError(f"this node has no connection to node {node}", retryable=True)
 
-    def _exchange(self, node: int) -> tuple[int, list[Error]]:
-        """Return the number of rows that travelled, and the errors. An unusable table does not hold the others back."""
+    def _exchange(self, nodes: Nodes) -> tuple[int, list[Error]]:
+        """Return the number of rows and the errors. An unusable table does not hold the others back."""
         errors: list[Error] = []
         try:
-            if self._database.is_joining:
-                raise ClusterError("this node has not joined its cluster")
-            if all(member.node_id != node for member in self._node.quorum_report().members):
-                raise ClusterError(f"node {node} is not a member of the cluster")
-            if not self._is_connected(node):
-                raise ClusterError(f"this node has no connection to node {node}", retryable=True)
+            for node in nodes:
+                self._check_reachable(node)
             with closing(self._database.open_session(self._database_name)) as session:
-                self._session = session
+                self._sessions[nodes] = session
                 tables = self._tables and [name for name in self._tables if self._is_usable(session, name, errors)]
-                return (0 if tables == [] else self._ship(session, tables, node)), errors
+                return (0 if tables == [] else self._call_with_retries(session, tables, nodes)), errors
         except Exception as error:  # noqa: BLE001 - no failure may end the schedule
             return 0, [*errors, error if isinstance(error, Error) else InternalError(repr(error))]
         finally:
-            self._session = None
+            self._sessions.pop(nodes, None)
 
     def _is_usable(self, session: Session, name: str, errors: list[Error]) -> bool:
         """Whether `name` is a DISTRIBUTED table. If not, add the reason to `errors`."""
@@ -142,15 +155,31 @@ class ExchangeSchedule(Schedule):
             return False
         return True
 
-    def _ship(self, session: Session, tables: Sequence[str] | None, node: int) -> int:
-        call = session.cluster.scatter if self._command == "scatter" else session.cluster.gather
+    def _call_with_retries(self, session: Session, tables: Sequence[str] | None, nodes: Nodes) -> int:
         for pause_s in _PAUSES_S:
             try:
-                return call(tables, [node], self._on_conflict).total
+                return self._call(session, tables, nodes)
             except ConflictError as error:
                 if not error.retryable or self.stopped.wait(random.uniform(0, 2 * pause_s)):
                     raise
-        return call(tables, [node], self._on_conflict).total
+        return self._call(session, tables, nodes)
+
+    def _call(self, session: Session, tables: Sequence[str] | None, nodes: Nodes) -> int:
+        calls = session.cluster
+        if self._command == "evict":
+            return sum(calls.evict(tables or (), nodes, self._conditions(tables)).evicted.values())
+        call, receiver = (calls.scatter, nodes[0]) if self._command == "scatter" else (calls.gather, self._node.node_id)
+        return call(tables, nodes, self._on_conflict, self._conditions(tables, receiver)).total
+
+    def _conditions(self, usable: Sequence[str] | None, *parameters: int) -> Where:
+        if isinstance(self._where, str):
+            return with_parameters(parse_expression(self._where), parameters)
+        skipped = set(self._tables or ()).difference(usable or ())
+        return {
+            table: with_parameters(parse_expression(condition), parameters)
+            for table, condition in (self._where or {}).items()
+            if table not in skipped
+        }
 
     def _record(self, node: int, rows: int, errors: list[Error]) -> None:
         status = replace(self._statuses[node], rows=self._statuses[node].rows + rows, is_failing=bool(errors))
@@ -170,7 +199,7 @@ class ExchangeSchedule(Schedule):
 
     def _log(self, status: ExchangeStatus, errors: list[Error]) -> None:
         node, now = status.node_id, monotonic()
-        subject = f"scheduled {self._command.upper()} {'to' if self._command == 'scatter' else 'from'} node {node}"
+        subject = f"scheduled {self._command.upper()} {_PREPOSITIONS[self._command]} node {node}"
         extra = {"fields": {"schedule": self._name, "node": node}}
         kinds = [(node, error.sqlstate, error.retryable) for error in errors]
         if any(kind not in self._logged_at or now - self._logged_at[kind] >= REMINDER_S for kind in kinds):

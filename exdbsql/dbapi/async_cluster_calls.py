@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from exdbsql.backup.information import BackupInfo, PathName, Progress, canceled
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
+from exdbsql.common.interface import Where
 from exdbsql.dbapi.connection import Connection
 
 if TYPE_CHECKING:
@@ -82,16 +83,30 @@ class AsyncClusterCalls(ABC):
         await self._call(lambda: setattr(self._connection, "window", window))
 
     async def scatter(
-        self, tables: Sequence[str] | None = None, nodes: Sequence[int] | None = None, *, on_conflict: str = "error"
+        self,
+        tables: Sequence[str] | None = None,
+        nodes: Sequence[int] | None = None,
+        *,
+        on_conflict: str = "error",
+        where: Where = None,
     ) -> ExchangeReport:
         """As :meth:`Connection.scatter`."""
-        return await self._call(lambda: self._connection.scatter(tables, nodes, on_conflict=on_conflict))
+        return await self._call(lambda: self._connection.scatter(tables, nodes, on_conflict=on_conflict, where=where))
 
     async def gather(
-        self, tables: Sequence[str] | None = None, nodes: Sequence[int] | None = None, *, on_conflict: str = "error"
+        self,
+        tables: Sequence[str] | None = None,
+        nodes: Sequence[int] | None = None,
+        *,
+        on_conflict: str = "error",
+        where: Where = None,
     ) -> ExchangeReport:
         """As :meth:`Connection.gather`."""
-        return await self._call(lambda: self._connection.gather(tables, nodes, on_conflict=on_conflict))
+        return await self._call(lambda: self._connection.gather(tables, nodes, on_conflict=on_conflict, where=where))
+
+    async def evict(self, tables: Sequence[str], nodes: Sequence[int], *, where: Where = None) -> ExchangeReport:
+        """As :meth:`Connection.evict`."""
+        return await self._call(lambda: self._connection.evict(tables, nodes, where=where))
 
     async def transaction_status(self, transaction_id: str) -> str:
         """As :meth:`Connection.transaction_status`."""

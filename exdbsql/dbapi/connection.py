@@ -20,14 +20,16 @@ from exdbsql.backup.information import BackupInfo, PathName, Progress, canceled
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.common.call_arguments import (
+    check_eviction,
     check_node_id,
     check_nodes,
     check_rank,
     check_tables,
     check_transaction_id,
+    check_where,
     check_window,
 )
-from exdbsql.common.interface import DISCONNECTED, ClusterCalls, SessionInterface
+from exdbsql.common.interface import DISCONNECTED, ClusterCalls, SessionInterface, Where
 from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters
 from exdbsql.dbapi.cursor import Cursor
@@ -443,6 +445,7 @@ class Connection:
         nodes: Sequence[int] | None = None,
         *,
         on_conflict: str = "error",
+        where: Where = None,
     ) -> ExchangeReport:
         """Atomically send changes of DISTRIBUTED tables to other nodes.
 
@@ -451,6 +454,7 @@ class Connection:
             on_conflict: how to handle a row changed on both sides since their last exchange. "error" aborts, "source"
                 keeps the sender's row, and "target" keeps the receiver's. The kept row counts as a new change by the
                 receiver, so the next exchange propagates it.
+            where: a row filter in SQL for all tables, or the filters by table, such as ``{"price": "site = 3"}``.
 
         Raises:
             ConflictError: a row was changed on both sides. This error is not retryable.
@@ -458,7 +462,7 @@ class Connection:
             OperationalError: the transaction has changes or savepoints (25001).
             ClusterError: a node is unreachable.
         """
-        return self._cluster.scatter(check_tables(tables), check_nodes(nodes), on_conflict)
+        return self._cluster.scatter(check_tables(tables), check_nodes(nodes), on_conflict, check_where(where))
 
     def gather(
         self,
@@ -466,9 +470,21 @@ class Connection:
         nodes: Sequence[int] | None = None,
         *,
         on_conflict: str = "error",
+        where: Where = None,
     ) -> ExchangeReport:
         """Atomically fetch changes of DISTRIBUTED tables from other nodes; see `scatter`."""
-        return self._cluster.gather(check_tables(tables), check_nodes(nodes), on_conflict)
+        return self._cluster.gather(check_tables(tables), check_nodes(nodes), on_conflict, check_where(where))
+
+    def evict(self, tables: Sequence[str], nodes: Sequence[int], *, where: Where = None) -> ExchangeReport:
+        """Remove rows of DISTRIBUTED tables from this node only, if all `nodes` have durably received them.
+
+        `where` is a SQL condition for all tables, or the conditions by table. The report has `evicted` and `kept`.
+
+        Raises:
+            OperationalError: the transaction has changes or savepoints (25001).
+            ClusterError: a node is unreachable.
+        """
+        return self._cluster.evict(*check_eviction(tables, nodes), check_where(where))
 
     def transaction_status(self, transaction_id: str) -> str:
         """Return "committed", "void" or "unknown" for the transaction of a CommitOutcomeUnknownError.

@@ -120,7 +120,7 @@ class _StatusCollector(Collector):
         add("exchange_successes_total", one.successes, "Scheduled exchanges that succeeded.")
         add("exchange_failures_total", one.failures, "Scheduled exchanges that failed.")
         add("exchange_conflicts_total", one.conflicts, "Scheduled exchanges that failed on conflicting rows.")
-        add("exchange_rows_total", one.rows, "Changed rows that scheduled exchanges transferred.")
+        add("exchange_rows_total", one.rows, "Rows that scheduled exchanges transferred or evicted.")
         add("exchange_last_success_timestamp_seconds", one.last_success or 0, "Unix time of the last success, or 0.")
         add("exchange_last_failure_timestamp_seconds", one.last_failure or 0, "Unix time of the last failure, or 0.")
 

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
-from exdbsql.common.interface import ClusterCalls
+from exdbsql.common.interface import ClusterCalls, Where
 from exdbsql.schema.errors import NotSupportedError, ProtocolError
 
 
@@ -43,9 +43,12 @@ def serve_call(calls: ClusterCalls, name: str, arguments: list[Any]) -> Any:
             return list(astuple(calls.get_window()))
         case "set_window", [int(bsize), int(length), int(timeout)]:
             return calls.set_window(ClusterWindow(bsize, length, timeout))
-        case "scatter" | "gather", [tables, nodes, str(on_conflict)] if _names(tables) and _ids(nodes):
+        case "scatter" | "gather", [tables, nodes, str(on_conflict), *where] if _names(tables) and _ids(nodes):
             exchange = calls.scatter if name == "scatter" else calls.gather
-            return _report_to_wire(exchange(tables, nodes, on_conflict))
+            return _report_to_wire(exchange(tables, nodes, on_conflict, _where_from_wire(where)))
+        case "evict", [list(tables), list(nodes), *where] if _names(tables) and _ids(nodes):
+            report = calls.evict(tables, nodes, _where_from_wire(where))
+            return [[table, count, report.kept[table]] for table, count in report.evicted.items()]
         case "transaction_status", [str(transaction_id)]:
             return calls.transaction_status(transaction_id)
         case "catch_up", []:
@@ -61,6 +64,23 @@ def _names(value: Any) -> bool:
 
 def _ids(value: Any) -> bool:
     return value is None or (isinstance(value, list) and all(type(node_id) is int for node_id in value))
+
+
+def _where_to_wire(where: Where) -> list[Any]:
+    """The last arguments of a call: none, one condition, or a pair of table and condition each."""
+    return [where] if isinstance(where, str) else [list(pair) for pair in (where or {}).items()]
+
+
+def _where_from_wire(arguments: list[Any]) -> Where:
+    if len(arguments) == 1 and isinstance(arguments[0], str):
+        return arguments[0]
+    if not all(pair and _names(pair) and len(pair) == 2 for pair in arguments):
+        raise ProtocolError("invalid conditions in a cluster call")
+    return dict(arguments)
+
+
+def _eviction_from_wire(rows: Any) -> ExchangeReport:
+    return ExchangeReport(evicted={table: n for table, n, _ in rows}, kept={table: n for table, _, n in rows})
 
 
 def _report_to_wire(report: ExchangeReport) -> list[Any]:
@@ -141,22 +161,27 @@ class RemoteCalls:
         self._call("set_window", list(astuple(window)))
 
     def scatter(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error"
+        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Have the node push."""
-        return self._exchange("scatter", tables, nodes, on_conflict)
+        return self._exchange("scatter", tables, nodes, on_conflict, where)
 
     def gather(
-        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error"
+        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error", where: Where = None
     ) -> ExchangeReport:
         """Have the node pull."""
-        return self._exchange("gather", tables, nodes, on_conflict)
+        return self._exchange("gather", tables, nodes, on_conflict, where)
 
     def _exchange(
-        self, name: str, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str
+        self, name: str, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str, where: Where
     ) -> ExchangeReport:
         arguments = [None if tables is None else list(tables), None if nodes is None else list(nodes), on_conflict]
-        return _made(_report_from_wire, [self._call(name, arguments)])
+        return _made(_report_from_wire, [self._call_if_known(name, arguments + _where_to_wire(where), "filter rows")])
+
+    def evict(self, tables: Sequence[str], nodes: Sequence[int], where: Where = None) -> ExchangeReport:
+        """Have the node evict rows."""
+        arguments = [list(tables), list(nodes), *_where_to_wire(where)]
+        return _made(_eviction_from_wire, [self._call_if_known("evict", arguments, "evict rows")])
 
     def transaction_status(self, transaction_id: str) -> str:
         """ "committed", "void" or "unknown"."""
@@ -168,13 +193,16 @@ class RemoteCalls:
 
     def backup(self, step: str) -> Any:
         """Run one step of a backup."""
+        hint = "Upgrade the server, or stop it and copy its directory."
+        return self._call_if_known("backup", [step], "write backups", hint)
+
+    def _call_if_known(self, name: str, arguments: list[Any], action: str, hint: str = "Upgrade the server.") -> Any:
         try:
-            return self._call("backup", [step])
+            return self._call(name, arguments)
         except ProtocolError as error:
-            if "'backup'" not in error.message:
+            if repr(name) not in error.message:
                 raise
-            hint = "Upgrade the server, or stop it and copy its directory."
-            raise NotSupportedError("this version of the server cannot write backups", hint=hint) from error
+            raise NotSupportedError(f"this version of the server cannot {action}", hint=hint) from error
 
 
 _T = TypeVar("_T")

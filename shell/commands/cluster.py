@@ -82,6 +82,8 @@ def exchange_statement(verb: str, direction: str, argument: str) -> str:
         CommandError: the nodes are not numbers, or stand where tables do.
     """
     found, end = [word for word in words(argument) if word.text != ","], ""
+    if any(word.upper == "WHERE" for word in found):
+        raise CommandError(f"\\{verb.lower()} takes no condition; use {verb} table WHERE (condition) {direction} node")
     for at, (word, following) in enumerate(pairwise(found)):
         if (word.upper, following.upper) == ("ON", "CONFLICT"):
             found, end = found[:at], f" {argument[word.start :]}"

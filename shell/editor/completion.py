@@ -1,7 +1,7 @@
 """Context-sensitive completion.
 
 It offers tables after FROM, JOIN, INTO, UPDATE and TABLE; columns after ``alias.``, even if FROM comes later; and
-tables and node ids in SCATTER and GATHER. Elsewhere it offers the columns of the statement's tables, functions and
+tables and node ids in exchanges and EVICT. Elsewhere it offers the columns of the statement's tables, functions and
 keywords. It also works in the dollar-quoted body of a routine. Each command declares its argument kind.
 
 The typed letters must occur in order, and prefix matches rank first. Names come from a cache
@@ -9,7 +9,7 @@ The typed letters must occur in order, and prefix matches rank first. Names come
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import takewhile
+from itertools import pairwise, takewhile
 
 from prompt_toolkit.completion import CompleteEvent, Completer, Completion, PathCompleter
 from prompt_toolkit.document import Document
@@ -24,7 +24,7 @@ from exdbsql.shell.render.settings import BY_NAME, FORMATS, Settings
 
 _BEFORE_TABLE = frozenset({"FROM", "JOIN", "INTO", "UPDATE", "TABLE"})
 _BEFORE_ROUTINE = frozenset({"CALL", "FUNCTION", "PROCEDURE", "ROUTINE", "AGGREGATE"})
-_EXCHANGE = frozenset({"SCATTER", "GATHER"})
+_EXCHANGE = frozenset({"SCATTER", "GATHER", "EVICT"})
 
 
 class ShellCompleter(Completer):
@@ -150,9 +150,7 @@ def candidates_after(
     before = statement[-1].upper if statement else ""
     table_names = [quoted_name(name) for name in catalog.tables]
     if first in _EXCHANGE:
-        past_tables = any(word.upper in ("TO", "FROM") for word in statement)
-        yield ("node", map(str, catalog.nodes)) if past_tables else ("table", table_names)
-        yield "keyword", _cased(("ALL", "TABLE", "TO", "FROM", "NODE"), typed)
+        yield from _exchange_candidates(statement, catalog, typed)
         return
     if first == "ALTER" and before in ("NODE", "TO") and statement[1].upper == "CLUSTER":
         yield "node", map(str, catalog.nodes)
@@ -182,6 +180,25 @@ def candidates_after(
         yield "table", table_names
         yield "function", dict.fromkeys((*map(quoted_name, catalog.functions), *function_names()))
     yield "keyword", _cased(KEYWORDS, typed)
+
+
+def _exchange_candidates(
+    statement: Sequence[Word], catalog: Catalog, typed: str
+) -> Iterator[tuple[str, Iterable[str]]]:
+    clause, table, depth = "", "", 0
+    for before, word in pairwise(statement):
+        depth += (word.text == "(") - (word.text == ")")
+        if not depth and clause in ("", ",", "WHERE") and word.upper in (",", "WHERE", "TO", "FROM", "BY"):
+            clause, table = word.upper, unquoted(before)
+    if clause == "WHERE":
+        yield "column", map(quoted_name, catalog.tables.get(table, ()))
+        yield "function", function_names() if typed else ()
+    elif clause in ("", ","):
+        yield "table", map(quoted_name, catalog.tables)
+    else:
+        yield "node", map(str, catalog.nodes)
+    own = ("TABLE", "RECEIVED", "BY") if statement[0].upper == "EVICT" else ("ALL", "TABLE", "TO", "FROM")
+    yield "keyword", _cased((*own, "NODE", "WHERE"), typed)
 
 
 def _cased(keywords: Iterable[str], typed: str) -> Iterable[str]:

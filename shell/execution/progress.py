@@ -23,7 +23,7 @@ _DDL: Final = "SELECT * FROM exdb_ddl_progress()"
 def _progress_query(sql: str) -> str | None:
     """The query whose rows begin with a process ID and end with the phase, the rows done and the total."""
     match [word.upper for word in islice(words(sql), 2)]:
-        case ["SCATTER" | "GATHER", *_]:
+        case ["SCATTER" | "GATHER" | "EVICT", *_]:
             return _EXCHANGES
         case ["ALTER" | "COMMIT" | "END", *_] | ["CREATE", "INDEX" | "UNIQUE"]:
             return _DDL

@@ -209,13 +209,20 @@ DEALLOCATE {name | ALL}""",
     ),
     "SCATTER": (
         "push changes of DISTRIBUTED tables to other nodes, atomically",
-        """SCATTER [TABLE] {table, ... | ALL} TO {[NODE] id, ... | ALL} [ON CONFLICT KEEP {SOURCE | TARGET}]
+        """SCATTER [TABLE] {table [WHERE (condition)], ... | ALL} TO {[NODE] id, ... | ALL}
+    [ON CONFLICT KEEP {SOURCE | TARGET}]
     ALL means all connected nodes; a node given by id must be connected""",
     ),
     "GATHER": (
         "pull changes of DISTRIBUTED tables from other nodes, atomically",
-        """GATHER [TABLE] {table, ... | ALL} FROM {[NODE] id, ... | ALL} [ON CONFLICT KEEP {SOURCE | TARGET}]
+        """GATHER [TABLE] {table [WHERE (condition)], ... | ALL} FROM {[NODE] id, ... | ALL}
+    [ON CONFLICT KEEP {SOURCE | TARGET}]
     ALL means all connected nodes; a node given by id must be connected""",
+    ),
+    "EVICT": (
+        "remove rows of DISTRIBUTED tables from this node only, once other nodes have them",
+        """EVICT [TABLE] table [WHERE (condition)], ... RECEIVED BY [NODE] id, ...
+    a matching row stays until all these nodes have durably received it""",
     ),
     "ALTER CLUSTER": (
         "leave, join or stop the cluster, change its members, or force recovery",

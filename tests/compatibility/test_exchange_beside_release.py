@@ -3,6 +3,7 @@
 import pytest
 import released
 
+import exdbsql
 import loopback
 
 SCHEMA = "CREATE DISTRIBUTED TABLE x (node integer, n integer, v numeric, PRIMARY KEY (node, n));"
@@ -34,6 +35,9 @@ def test_rows_travel_in_both_directions_and_survive_upgrade_crash_and_downgrade(
             assert run(0, "SHOW UNSHIPPED")[1] == ("x", 2, ROWS if source == 0 else 0)
             for node in (target, 1):
                 assert run(node, f"GATHER x FROM {source}") == [("x", source, node, ROWS)]
+        for sql in ("SCATTER x WHERE (n = 1) TO 1", "EVICT x RECEIVED BY 1"):
+            with pytest.raises(exdbsql.NotSupportedError, match="level 3"):
+                run(0, sql)
         cluster.kill(1)
         cluster.start(1)
         cluster.wait_ready(1)

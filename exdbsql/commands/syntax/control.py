@@ -15,8 +15,7 @@ Transaction control follows https://www.postgresql.org/docs/current/sql-begin.ht
     TRUNCATE [TABLE] t, … [RESTART IDENTITY] [CASCADE]
     PREPARE name [(type, …)] AS statement    EXECUTE name [(value, …)]    DEALLOCATE {name | ALL}
     COPY …                                   :mod:`exdbsql.commands.copy.statement`
-    SCATTER [TABLE] {x, … | ALL} TO   {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
-    GATHER  [TABLE] {x, … | ALL} FROM {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
+    SCATTER, GATHER, EVICT                   :mod:`exdbsql.commands.syntax.exchange_syntax`
     CREATE ROLE, GRANT, OWNER TO, …          :mod:`exdbsql.commands.definitions.roles`
     LOCK [TABLE] name, … [IN … MODE] [NOWAIT]
     LISTEN channel | UNLISTEN {channel | *} | NOTIFY channel [, payload]
@@ -30,6 +29,7 @@ other statements go to the SQL parser. Two-phase commit is rejected as unsupport
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import islice
 from typing import Any
 
@@ -51,6 +51,7 @@ from exdbsql.commands.prepared import (
     read_explain_execute,
     read_prepare,
 )
+from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange, read_evict, read_exchange
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize, read_create_materialized, read_refresh
 from exdbsql.common.result import Parameters
 from exdbsql.schema import sqlstate as states
@@ -221,16 +222,6 @@ class Show:
 
 
 @dataclass(frozen=True, slots=True)
-class Exchange:
-    """SCATTER (`push`) or GATHER; None means all. `keep` is "source" or "target", or None: refuse conflicts."""
-
-    push: bool
-    tables: tuple[str, ...] | None
-    nodes: tuple[int, ...] | None
-    keep: str | None = None
-
-
-@dataclass(frozen=True, slots=True)
 class LockTables:
     """LOCK TABLE. Each table has its name and the text that spells it."""
 
@@ -291,6 +282,7 @@ Control = (
     | Close
     | Show
     | Exchange
+    | Evict
     | AlterCluster
     | NoEffect
     | AccessText
@@ -614,54 +606,6 @@ def _alter(reader: TokenReader) -> Control | None:
     return read_alter_cluster(reader) if reader.accept("cluster") else None
 
 
-def _scatter(reader: TokenReader) -> Control:
-    tables = _tables(reader)
-    reader.expect("to")
-    return Exchange(True, tables, _nodes(reader), _keep(reader))
-
-
-def _gather(reader: TokenReader) -> Control:
-    tables = _tables(reader)
-    reader.expect("from")
-    return Exchange(False, tables, _nodes(reader), _keep(reader))
-
-
-def _keep(reader: TokenReader) -> str | None:
-    if not reader.accept("on"):
-        return None
-    reader.expect("conflict")
-    reader.expect("keep")
-    return _one_of(reader, "source", "target")
-
-
-def _tables(reader: TokenReader) -> tuple[str, ...] | None:
-    reader.accept_one_of("table", "tables")
-    if reader.accept("all"):
-        return None
-    if reader.peek() is None or reader.next_is("to") or reader.next_is("from"):
-        raise reader.syntax_error(expected="the name of a DISTRIBUTED table, or ALL")
-    tables = [".".join(reader.dotted_name("the name of a DISTRIBUTED table"))]
-    while reader.accept_symbol(","):
-        tables.append(".".join(reader.dotted_name("the name of a DISTRIBUTED table")))
-    return tuple(tables)
-
-
-def _nodes(reader: TokenReader) -> tuple[int, ...] | None:
-    if reader.accept("all"):
-        return None
-    reader.accept_one_of("node", "nodes")
-    nodes = [_node(reader)]
-    while reader.accept_symbol(","):
-        nodes.append(_node(reader))
-    return tuple(nodes)
-
-
-def _node(reader: TokenReader) -> int:
-    if (sign := reader.peek()) is not None and sign.is_symbol("-"):
-        raise reader.syntax_error(expected="the id of a node")
-    return reader.integer("the id of a node")
-
-
 _READERS: dict[str, Callable[[TokenReader], Control | None]] = {
     "alter": _alter,
     "begin": _begin,
@@ -692,8 +636,9 @@ _READERS: dict[str, Callable[[TokenReader], Control | None]] = {
     "execute": read_execute,
     "explain": read_explain_execute,
     "deallocate": read_deallocate,
-    "scatter": _scatter,
-    "gather": _gather,
+    "scatter": partial(read_exchange, push=True),
+    "gather": partial(read_exchange, push=False),
+    "evict": read_evict,
     "vacuum": read_vacuum,
     "analyze": read_analyze,
     "analyse": read_analyze,

@@ -123,7 +123,8 @@ function tableCells(one, defaultDatabase) {
   return [name, ...figures, one.kind === "distributed" ? unshipped : ""];
 }
 
-export const exchangeName = (one) => `${one.command === "scatter" ? "SCATTER to" : "GATHER from"} node ${one.node_id}`;
+const EXCHANGES = { scatter: "SCATTER to", gather: "GATHER from", evict: "EVICT received by" };
+export const exchangeName = (one) => `${EXCHANGES[one.command]} node ${one.node_id}`;
 
 function exchangeRow(one) {
   const state = one.last_success ? badge("good", "OK") : badge("", "Waiting");

@@ -17,7 +17,6 @@ from exdbsql.commands.syntax.control import (
     Control,
     CreateTableAs,
     Discard,
-    Exchange,
     Listen,
     Modes,
     Notify,
@@ -29,6 +28,7 @@ from exdbsql.commands.syntax.control import (
     Show,
     Truncate,
 )
+from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.table_locks import is_concurrent
@@ -176,7 +176,7 @@ def _refuse_outside_block(statement: Control | DdlText, tag: str) -> None:
             what = "DISCARD ALL"
         case AlterCluster():
             what = "ALTER CLUSTER"
-        case Exchange():
+        case Exchange() | Evict():
             what = tag
         case _:
             return

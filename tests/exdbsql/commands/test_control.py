@@ -7,7 +7,6 @@ from exdbsql.commands.syntax.control import (
     Begin,
     Commit,
     Control,
-    Exchange,
     Modes,
     Release,
     Rollback,
@@ -18,6 +17,7 @@ from exdbsql.commands.syntax.control import (
     Show,
     parse_control,
 )
+from exdbsql.commands.syntax.exchange_syntax import Exchange
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 
 

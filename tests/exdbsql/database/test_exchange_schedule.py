@@ -133,6 +133,17 @@ def test_absent_nodes_are_failures_only_after_the_start(tmp_path, monkeypatch):
         assert rows(made, 0) == [("a", 2)]
 
 
+def test_an_eviction_waits_for_all_its_nodes(tmp_path):
+    with nodes(tmp_path, (1, 1, 1), is_disk=True) as made:
+        made.connect(0).execute("INSERT INTO x VALUES ('a', 1)")
+        scheduled = schedule(made, "evict", tables=["x"], nodes=[1, 2])
+        for node, left in ((1, [("a", 1)]), (2, [])):
+            made.connect(0).scatter(["x"], [node])
+            assert scheduled.run_once() and rows(made, 0) == left
+        status = json.loads(made.connect(0).execute("SELECT exdb_status()::text").fetchone()[0])
+        assert "evict received by node 2" in " ".join(status_lines(status))
+
+
 def configured(**sections):
     cluster = {"nodeId": 0, "nodes": [{"addr": "127.0.0.1:1"}, {"addr": "127.0.0.1:2"}]}
     return check_config({"database": {"name": "db", "schema": "s.sql"}, "cluster": cluster, **sections}, Path("n.toml"))
@@ -156,6 +167,13 @@ def test_schedules_are_named_by_their_keys():
         ({"gather": [{"table": ["x"]}]}, "gather[0].table: unknown key; did you mean tables?"),
         ({"gather": [{"interval": "0s"}]}, "gather[0].interval: expected a duration"),
         ({"gather": [{"on_conflict": "mine"}]}, "gather[0].on_conflict: input should be 'error', 'source' or"),
+        ({"gather": [{"where": "site = {node}"}]}, "gather[0].where: invalid condition 'site = {node}'"),
+        ({"gather": [{"where": {"app": {"x": "true"}}}]}, "gather[0].where: expected a condition such as"),
+        ({"gather": [{"tables": ["x"], "where": {"y": "true"}}]}, "gather[0].where: 'y' is not listed in tables"),
+        ({"evict": [{"tables": ["x"]}]}, "evict[0].nodes: "),
+        ({"evict": [{"tables": ["x"], "nodes": [0]}]}, "evict[0] names this node"),
+        ({"evict": [{"tables": ["x"], "nodes": [1], "where": ""}]}, "evict[0].where: expected a condition"),
+        ({"evict": [{"tables": ["x"], "nodes": [1], "where": "v = $1"}]}, "evict[0].where: invalid condition"),
         ({"gather": [{"name": "a"}], "scatter": [{"name": "a"}]}, "two schedules have the name a"),
     ],
 )

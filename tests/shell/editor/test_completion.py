@@ -72,6 +72,8 @@ def test_quiet_inside_strings_comments_and_after_the_end(offered):
 
 def test_the_exchange_of_distributed_tables(offered):
     assert offered("SCATTER rea") == ["readings"]
+    assert offered("EVICT readings WHERE (true), rea")[0] == "readings"
+    assert offered("EVICT readings WHERE (true) RECEIVED BY ")[:3] == ["0", "1", "2"]
     assert offered("SCATTER readings TO NODE ")[:3] == ["0", "1", "2"]
 
 

@@ -1,0 +1,137 @@
+"""Parses SCATTER, GATHER and EVICT::
+
+    SCATTER [TABLE] {table, … | ALL} TO   {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
+    GATHER  [TABLE] {table, … | ALL} FROM {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
+    EVICT   [TABLE] table, … RECEIVED BY [NODE] 1, …
+
+A table is ``name [WHERE condition]``. The condition belongs to that table alone. After the last of several tables it
+could be read as belonging to all, so it needs parentheses there, unless every table has one.
+"""
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from exdbsql.engine.query.filters.constants import with_parameters
+from exdbsql.engine.query.semantics.parameters import in_order
+from exdbsql.schema.syntax.nodes import Expression
+from exdbsql.schema.syntax.operators import read_expression
+from exdbsql.schema.syntax.reader import Placeholders, Reader, syntax_error
+from exdbsql.schema.types.token_reader import TokenReader
+
+
+@dataclass(frozen=True, slots=True)
+class Conditions:
+    """The WHERE clauses of a statement.
+
+    Attributes:
+        query: a query with the same conditions, whose plan gives the types of the placeholders.
+    """
+
+    by_table: dict[str, Expression] = field(default_factory=dict)
+    placeholders: Placeholders = field(default_factory=Placeholders)
+    query: str = ""
+
+    def texts(self, parameters: Any) -> dict[str, str]:
+        """Return the condition of each table, with constants for the parameters."""
+        values = in_order(self.placeholders, parameters)
+        return {table: with_parameters(condition, values) for table, condition in self.by_table.items()}
+
+
+@dataclass(frozen=True, slots=True)
+class Exchange:
+    """SCATTER (`push`) or GATHER; None means all. `keep` is "source" or "target", or None: refuse conflicts."""
+
+    push: bool
+    tables: tuple[str, ...] | None
+    nodes: tuple[int, ...] | None
+    keep: str | None = None
+    where: Conditions = field(default_factory=Conditions)
+    parameters: Any = None
+
+
+@dataclass(frozen=True, slots=True)
+class Evict:
+    """EVICT."""
+
+    tables: tuple[str, ...]
+    nodes: tuple[int, ...]
+    where: Conditions
+    parameters: Any = None
+
+
+def read_exchange(reader: TokenReader, *, push: bool) -> Exchange:
+    """Read what follows SCATTER or GATHER."""
+    reader.accept_one_of("table", "tables")
+    if reader.peek() is None or reader.next_is("to") or reader.next_is("from"):
+        raise reader.syntax_error(expected="the name of a DISTRIBUTED table, or ALL")
+    tables, where = (None, Conditions()) if reader.accept("all") else _tables(reader)
+    _refuse_where(reader)
+    reader.expect("to" if push else "from")
+    nodes = None if reader.accept("all") else _nodes(reader)
+    _refuse_where(reader)
+    return Exchange(push, tables, nodes, _keep(reader), where)
+
+
+def read_evict(reader: TokenReader) -> Evict:
+    """Read what follows EVICT."""
+    reader.accept_one_of("table", "tables")
+    tables, where = _tables(reader)
+    reader.expect("received", "by")
+    nodes = _nodes(reader)
+    _refuse_where(reader)
+    return Evict(tables, nodes, where)
+
+
+def _refuse_where(reader: TokenReader) -> None:
+    if reader.next_is("where"):
+        raise reader.syntax_error(hint="Write WHERE after the name of its table.")
+
+
+def _tables(reader: TokenReader) -> tuple[tuple[str, ...], Conditions]:
+    expressions = Reader(reader.text)
+    tables: list[str] = []
+    conditions: dict[str, Expression] = {}
+    queries: list[str] = []
+    bare_at = None
+    while not tables or reader.accept_symbol(","):
+        start, bare_at = reader.offset, None
+        name = ".".join(reader.dotted_name("the name of a DISTRIBUTED table"))
+        tables.append(name)
+        if reader.accept("where"):
+            bare_at = None if reader.text.startswith("(", reader.offset) else reader.offset
+            conditions[name] = _condition(reader, expressions)
+            queries.append(f"SELECT 1 FROM {reader.slice(start, reader.previous_end())}")
+    if bare_at is not None and len(queries) < len(tables):
+        hint = "Give each table its own WHERE, or put the condition in parentheses to confirm this."
+        raise syntax_error(reader.text, bare_at, f'the condition would apply only to table "{tables[-1]}"', hint)
+    return tuple(tables), Conditions(conditions, expressions.placeholders, " UNION ALL ".join(queries))
+
+
+def _condition(reader: TokenReader, expressions: Reader) -> Expression:
+    """Read an expression with the parser of queries, and move `reader` past it."""
+    while expressions.start < reader.previous_end():
+        expressions.take()
+    condition = read_expression(expressions)
+    while reader.previous_end() < expressions.end:
+        reader.take()
+    return condition
+
+
+def _keep(reader: TokenReader) -> str | None:
+    if not reader.accept("on"):
+        return None
+    reader.expect("conflict")
+    reader.expect("keep")
+    if (side := reader.accept_one_of("source", "target")) is None:
+        raise reader.syntax_error(expected="SOURCE or TARGET")
+    return side.value
+
+
+def _nodes(reader: TokenReader) -> tuple[int, ...]:
+    reader.accept_one_of("node", "nodes")
+    nodes: list[int] = []
+    while not nodes or reader.accept_symbol(","):
+        if (sign := reader.peek()) is not None and sign.is_symbol("-"):
+            raise reader.syntax_error(expected="the id of a node")
+        nodes.append(reader.integer("the id of a node"))
+    return tuple(nodes)
