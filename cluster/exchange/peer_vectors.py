@@ -10,6 +10,7 @@ from typing import Final
 from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.replies import ReplyHost
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
+from exdbsql.schema.base.knowledge import Knowledge
 
 SURVEY: Final = "survey-"
 """The prefix of operation names that only carry vectors."""
@@ -101,7 +102,13 @@ class PeerVectors:
         """Count the changed rows that each node is not known to have, by (table, node id). Any thread may call."""
         known, tables = self.known, self._store.distributed_tables()
         return {
-            (table, node): self._store.count_unknown_to(table, known.get((table_id, node), {}))
+            (table, node): self._store.count_unknown_to(table, _offered(known.get((table_id, node), {})))
             for node in nodes
             for table, table_id in tables.items()
         }
+
+
+def _offered(vector: Vector) -> Knowledge:
+    """Return the changes that a node has received, or that one of its row filters has excluded."""
+    knowledge = Knowledge.of(vector)
+    return Knowledge(knowledge.bound, knowledge.gaps - knowledge.offered)

@@ -1,9 +1,10 @@
-"""Thread-safe entry points for SCATTER and GATHER. The protocol is in cluster/exchange/coordinator.py."""
+"""Thread-safe entry points for SCATTER, GATHER and EVICT. The protocol is in cluster/exchange/coordinator.py."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from typing import Final, cast
+from typing import Any, Final, cast
 
+from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.parameters import wrong
@@ -36,6 +37,7 @@ class ExchangeCalls:
         timeout: float | None = None,
         keep: str | None = None,
         wait: Wait | None = None,
+        filters: Mapping[str, str] | None = None,
     ) -> ExchangeReport:
         """Push to these nodes (None: all connected) what they lack of these tables (None: all); all or nothing.
 
@@ -44,13 +46,14 @@ class ExchangeCalls:
             timeout: seconds to wait for the result.
             keep: "source" or "target": whose row stays where both sides changed it; None: refuse.
             wait: cancels this call, from another thread.
+            filters: the stored text of a row filter, by table.
 
         Raises:
             ConflictError, IntegrityError: a row cannot be taken; names table, key and node.
             ClusterError: a node cannot be reached.
             NoQuorumError: the verdict cannot be written.
         """
-        return self._exchange("scatter()", tables, nodes, timeout, keep, wait or Wait())
+        return self._exchange("scatter()", tables, nodes, timeout, keep, wait or Wait(), filters)
 
     def gather(
         self,
@@ -59,9 +62,32 @@ class ExchangeCalls:
         timeout: float | None = None,
         keep: str | None = None,
         wait: Wait | None = None,
+        filters: Mapping[str, str] | None = None,
     ) -> ExchangeReport:
         """Pull from these nodes (None: all connected) what this one lacks; all or nothing. Otherwise as `scatter`."""
-        return self._exchange("gather()", tables, nodes, timeout, keep, wait or Wait())
+        return self._exchange("gather()", tables, nodes, timeout, keep, wait or Wait(), filters)
+
+    def evict(
+        self,
+        conditions: Mapping[str, Callable[[Any], bool] | None],
+        nodes: Sequence[int],
+        check: Callable[[], None] = lambda: None,
+        wait: Wait | None = None,
+    ) -> ExchangeReport:
+        """Remove the rows that meet their table's condition and that all `nodes` have received.
+
+        `check` runs in the listener just before the start. It raises an Error if DDL has outdated the conditions.
+        """
+
+        def start(coordinator: ExchangeCoordinator, request: Request) -> None:
+            try:
+                check()
+            except Error as error:
+                request.settle(error)
+            else:
+                coordinator.evict(conditions, nodes, request.settle)
+
+        return self._run("evict()", start, nodes, None, wait or Wait())
 
     def running(self) -> list[tuple[Wait, str, Progress]]:
         """The exchanges that this node has started and not finished, oldest first, each with its command."""
@@ -101,10 +127,25 @@ class ExchangeCalls:
         timeout: float | None,
         keep: str | None,
         wait: Wait,
+        filters: Mapping[str, str] | None,
     ) -> ExchangeReport:
         if keep not in (None, "source", "target"):
             raise wrong("keep", f"{keep!r} is not a valid side", '"source" or "target"')
 
+        def start(coordinator: ExchangeCoordinator, request: Request) -> None:
+            begin = coordinator.scatter if call == "scatter()" else coordinator.gather
+            begin(tables, nodes, request.settle, keep, filters)
+
+        return self._run(call, start, nodes, timeout, wait)
+
+    def _run(
+        self,
+        call: str,
+        start: Callable[[ExchangeCoordinator, Request], None],
+        nodes: Sequence[int] | None,
+        timeout: float | None,
+        wait: Wait,
+    ) -> ExchangeReport:
         begun: list[Request] = []
 
         def progress() -> Progress | None:
@@ -114,9 +155,7 @@ class ExchangeCalls:
             begun.append(request)
             coordinator = self._listener.runtime.coordinator
             if wait.begins(request, lambda: coordinator.cancel(request.settle)):
-                (coordinator.scatter if call == "scatter()" else coordinator.gather)(
-                    tables, nodes, request.settle, keep
-                )
+                start(coordinator, request)
 
         try:
             self._running[wait] = call.removesuffix("()").upper(), progress

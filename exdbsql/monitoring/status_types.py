@@ -142,14 +142,14 @@ class SlowStatement:
 
 @dataclass(frozen=True, slots=True)
 class ExchangeStatus:
-    """The runs of one scheduled SCATTER or GATHER with one other node, since this node started.
+    """The runs of one scheduled SCATTER, GATHER or EVICT with one other node, since this node started.
 
     Attributes:
-        command: "scatter" or "gather".
+        command: "scatter", "gather" or "evict". An eviction has the same status for each of its nodes.
         is_failing: whether the last run failed or skipped a table.
         last_error: only superusers see it, because it names tables and keys.
         conflicts: the failures that were caused by rows that both nodes had changed.
-        rows: the inserts, updates and deletes that travelled.
+        rows: the inserts, updates and deletes that travelled, or the evicted rows.
     """
 
     schedule: str

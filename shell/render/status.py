@@ -15,6 +15,8 @@ SLOW_SHOWN: Final = 5
 QUERY_WIDTH: Final = 70
 _NUMBERS: Final = ("node", "rank", "applied", "rows", "memory", "conflicts", "unshipped", "failures", "duration")
 
+_PREPOSITIONS = {"scatter": "to", "gather": "from", "evict": "received by"}
+
 
 def status_lines(status: Document, previous: Document | None = None) -> Iterator[str]:
     """The lines of the report. With an earlier status of the same node, it includes rates."""
@@ -135,7 +137,7 @@ def _exchange(one: Document) -> Document:
     state = "ok" if one["last_success"] else "waiting"
     return {
         "schedule": one["schedule"],
-        "exchange": f"{'scatter to' if one['command'] == 'scatter' else 'gather from'} node {one['node_id']}",
+        "exchange": f"{one['command']} {_PREPOSITIONS[one['command']]} node {one['node_id']}",
         "state": "FAILED" if one["is_failing"] else state,
         "last success": _time(one["last_success"]) if one["last_success"] else "none yet",
         **{name: one[name] for name in ("rows", "failures", "conflicts")},
