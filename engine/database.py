@@ -16,8 +16,8 @@ from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transact
 from exdbsql.engine.mvcc.gc_tuning import BULK
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.replication import replicated_state
-from exdbsql.engine.replication.filter_cache import FilterCache
 from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.replication.filter_cache import FilterCache
 from exdbsql.engine.replication.snapshot_import import SnapshotImport
 from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.certification import certify, proven_changes, resolve
