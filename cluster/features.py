@@ -42,6 +42,9 @@ STAGED_COMMITS: Final = 3
 SITE_LINKS: Final = 3
 """Connections with a node that cannot be dialled. Only the peer needs this level."""
 
+STORED_READS: Final = 3
+"""Records of pending SERIALIZABLE commits that list their node-local reads."""
+
 SUPPORTED_LEVEL: Final = 3
 """The highest level of this version. A level includes all lower ones."""
 

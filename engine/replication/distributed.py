@@ -383,6 +383,11 @@ class Exchange:
             for pending in list(self._pending.values())
         )
 
+    @property
+    def only_awaits_outcomes(self) -> bool:
+        """Whether every prepared exchange is logged, and none is being installed."""
+        return not self.is_installing and all(pending.is_kept for pending in list(self._pending.values()))
+
     def kept(self) -> dict[str, int]:
         """Return the source node of each logged prepared exchange."""
         with self._database.commit_lock:

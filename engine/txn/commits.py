@@ -7,7 +7,7 @@ A commit that uses the replicated log is prepared first. Preparation validates i
 DISTRIBUTED tables. Certification cannot see those rows, so they must not change before the outcome arrives (R1).
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from exdbsql.engine.mvcc.batches import batches_of
@@ -61,6 +61,7 @@ class PreparedCommit:
         write_set: the writes to replicated tables.
         local_changes: the reserved writes to LOCAL and DISTRIBUTED tables.
         local_reads: SERIALIZABLE reads of those tables, protected until the outcome.
+        stored_reads: the form in which a durable node stores them.
         is_open: whether the outcome is pending.
         reserved_in: the tables that hold its reservations.
         definitions: its DDL, or None.
@@ -76,6 +77,7 @@ class PreparedCommit:
         "local_reads",
         "packed",
         "reserved_in",
+        "stored_reads",
         "write_set",
     )
 
@@ -89,6 +91,7 @@ class PreparedCommit:
         self.write_set = write_set
         self.local_changes: Changes = [] if local_changes is None else local_changes
         self.local_reads = local_reads
+        self.stored_reads: Sequence[object] = ()
         self.is_open = True
         self.reserved_in: list[TableStore] = []
         self.definitions = definitions
@@ -99,6 +102,11 @@ class PreparedCommit:
     def kept_changes(self) -> Changes:
         """The node-local writes to log, which exclude temporary tables."""
         return [change for change in self.local_changes if not (change[0].dropped or change[0].definition.is_temporary)]
+
+    @property
+    def needs_record(self) -> bool:
+        """Whether a durable node must store a part of the commit before it proposes the rest."""
+        return bool(self.stored_reads or self.kept_changes)
 
     def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
         """Move the pending writes from an altered table to its replacement, converting the rows."""

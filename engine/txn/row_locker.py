@@ -64,6 +64,9 @@ class RowLocker(Protocol):
     def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], mode: int) -> bool:
         """Lock all the rows without waiting, or return False and lock none."""
 
+    def await_reservations(self, store: TableStore, keys: Sequence[Key]) -> None:
+        """Wait while an exchange or a pending commit is changing one of these node-local rows."""
+
     def run_ddl(self, transaction: "Transaction", work: Callable[[], object]) -> None:
         """Run long work before a commit. The session can cancel it, and reports the progress of its builds."""
 

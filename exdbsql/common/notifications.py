@@ -95,23 +95,31 @@ class NotificationQueue:
 
 
 class NotificationBroker:
-    """The listeners of a node. Senders never wait for them."""
+    """The listeners of a node. Senders never wait for them.
+
+    Attributes:
+        relay: also gets the notifications of `commit_locally`, in commit order. It must not block.
+    """
 
     def __init__(self) -> None:
         self.queues: set[NotificationQueue] = set()
         self._lock = new_lock()
+        self._adding = new_lock()
+        self.relay: Callable[[Sent], None] = lambda sent: None
         self._numbers = count()
         self._unflushed: deque[tuple[int, Sent]] = deque()
 
     def deliver(self, sent: Sent) -> None:
         """Pass on the notifications of a transaction. The caller provides the commit order."""
-        for queue in self.queues.copy():
-            queue.add(sent)
+        with self._adding:
+            for queue in self.queues.copy():
+                queue.add(sent)
 
     def mark_gap(self, cause: str) -> None:
         """Tell all listeners that notifications may be missing."""
-        for queue in self.queues.copy():
-            queue.mark_gap(cause)
+        with self._adding:
+            for queue in self.queues.copy():
+                queue.mark_gap(cause)
 
     def subscribe(self, queue: NotificationQueue, channels: Iterable[tuple[str, str]]) -> None:
         """Replace the channels of a queue."""
@@ -130,4 +138,6 @@ class NotificationBroker:
         flush()
         with self._lock:
             while self._unflushed and self._unflushed[0][0] <= number:
-                self.deliver(self._unflushed.popleft()[1])
+                _, flushed = self._unflushed.popleft()
+                self.deliver(flushed)
+                self.relay(flushed)

@@ -6,6 +6,7 @@ without network access.
 """
 
 from contextlib import closing
+from contextvars import copy_context
 from functools import partial
 from time import monotonic
 from typing import Final, Self
@@ -13,6 +14,7 @@ from typing import Final, Self
 from exdbsql.backup.source import BackupSource
 from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.cluster.threads import callbacks
+from exdbsql.cluster.threads.fibers import offload
 from exdbsql.commands.planning.cache_budget import CacheBudget
 from exdbsql.commands.planning.statement_cache import DdlText, StatementCache
 from exdbsql.common.forking import close_in_children, hint_after_fork
@@ -198,13 +200,15 @@ class Database:
             NoQuorumError, CommitOutcomeUnknownError, ClusterStoppedError: the replicated commit failed.
         """
         try:
-            if sent is not None and (self.replication is None or self.replication.is_detached):
-                commit = (
-                    transaction.commit if self.replication is None else partial(self.replication.commit, transaction)
-                )
-                self.broker.commit_locally(sent, commit, partial(self._flush, sync))
-            elif self.replication is None:
-                transaction.commit()
+            if self.replication is None:
+                if sent is None:
+                    transaction.commit()
+                else:
+                    self.broker.commit_locally(sent, transaction.commit, partial(self._flush, sync))
+            elif sent is not None and self.replication.notifies_locally(transaction):
+                steps = partial(self.replication.commit, transaction), partial(self._flush, sync)
+                commit = partial(self.broker.commit_locally, sent, *steps)
+                offload(partial(copy_context().run, commit))  # a fiber must not be suspended with the broker's lock
             else:
                 self.replication.commit(transaction, sent)
         except IntegrityError as error:

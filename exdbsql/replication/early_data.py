@@ -61,6 +61,11 @@ def new_token_prefix(node_id: int) -> bytes:
 class Sending(Protocol):
     """A pending proposal."""
 
+    @property
+    def done(self) -> bool:
+        """Whether it has its outcome."""
+        ...
+
     def wait(self, timeout_s: float | None = None) -> bool:
         """Wait for its outcome."""
         ...

@@ -73,7 +73,7 @@ class InDoubtRecovery:
             self._engine.abort_prepared(prepared)
 
     def with_local_writes(self) -> Iterator[tuple[bytes, PreparedCommit]]:
-        """Return the pending commits with node-local writes, by token."""
+        """Return the pending commits with node-local writes or stored reads, by token."""
         for token, prepared in copy_of(self._prepared).items():
-            if prepared.is_open and prepared.kept_changes:
+            if prepared.is_open and prepared.needs_record:
                 yield token, prepared

@@ -5,7 +5,7 @@ DISTRIBUTED tables (:mod:`exdbsql.engine.log.redo`). They share one write-ahead 
 the DDL in earlier entries. In addition to the engine's records, it contains::
 
     ["save", term, vote, its incarnation, first index, entries, committed, cluster, from level 3: outcomes]
-    ["prepared", position, token, changes, DDL]   node-local writes and DDL of a pending commit
+    ["prepared", position, token, changes, DDL]   node-local writes and DDL of a pending commit; then its reads, if any
     ["dropped", position, token]                  that commit was aborted
     ["joined", position]                          earlier detached changes are resolved
 
@@ -60,6 +60,7 @@ from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.replication.pieces import read_slices
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.replication.discarded_rows import save_replicated, write_script
+from exdbsql.replication.in_doubt_reads import restore_reads
 from exdbsql.replication.local_changes import LocalChange, script_of
 from exdbsql.replication.record_queue import RecordQueue
 from exdbsql.schema.errors import OperationalError
@@ -98,7 +99,7 @@ class Joined(Protocol):
         ...
 
     def with_local_writes(self) -> Iterable[tuple[bytes, PreparedCommit]]:
-        """Return the pending commits with node-local writes, by token."""
+        """Return the pending commits with node-local writes or stored reads, by token."""
         ...
 
 
@@ -114,6 +115,7 @@ class NodeStorage:
         is_starting: recovery is in progress.
         is_alone: the node is detached, so its replicated tables follow no log.
         has_detached_changes: those tables have changes that no attach has resolved.
+        is_cut_off: tells whether the outcome of an exchange may take too long for a checkpoint to wait.
     """
 
     def __init__(
@@ -141,6 +143,7 @@ class NodeStorage:
             OperationalError: 55006, another process has it open; 55000, it is another node's; XX001, its files are damaged; 53100, 58030.
         """
         self.is_starting = True
+        self.is_cut_off: Callable[[], bool] = bool
         self._node_id = node_id
         self._log = reader or WriteAheadLog(folder, NODE_FORMAT)
         self.engine = Engine(Dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
@@ -154,7 +157,7 @@ class NodeStorage:
         self.is_alone = self.has_detached_changes = self._is_replaced = False
         self._saved: Saved | None = None
         self._hard = (0, -1, 0)
-        self._cluster, self._committed = "", 0
+        self._cluster = self._committed = 0
         self._next_index = 1
         self._image: Iterator[bytes] | None = None
         self._parts = LoggedParts(self.engine.disk)
@@ -314,9 +317,12 @@ class NodeStorage:
     def _play(self, record: Sequence[Any]) -> None:
         kind, _, *parts = record
         if kind == "prepared":
-            token, *of_it = parts
+            token, changes_and_ddl, reads = parts[0], parts[1:3], parts[3:]
             self._replication.drop(token)  # a checkpoint may have repeated it
-            self._replication.expect(token, Replay(self.engine).prepare(*of_it))
+            prepared = Replay(self.engine).prepare(*changes_and_ddl)
+            if reads:
+                restore_reads(self.engine, prepared, reads)
+            self._replication.expect(token, prepared)
         elif kind == "dropped":
             self._replication.drop(parts[0])
         elif kind == "joined":
@@ -565,7 +571,10 @@ class NodeStorage:
         """Whether a checkpoint is due."""
         if self._is_replaced:
             return not self._replication.keeps_rows
-        return not self.is_alone and self._checkpoints.is_due and not self.engine.exchange.delays_checkpoint
+        if self.is_alone or not self._checkpoints.is_due:
+            return False
+        exchange = self.engine.exchange
+        return not exchange.delays_checkpoint or (exchange.only_awaits_outcomes and self.is_cut_off())
 
     @property
     def is_checkpointing(self) -> bool:
@@ -748,7 +757,7 @@ def _read_save(record: Sequence[Any]) -> Save:
 def _prepared_record(position: int, token: bytes, prepared: PreparedCommit, changes: list[Any]) -> bytes:
     definitions = prepared.definitions
     ddl = () if definitions is None else definitions.resolved.to_bytes() if definitions.resolved else definitions.texts
-    return pack(["prepared", position, token, changes, ddl])
+    return pack(["prepared", position, token, changes, ddl, *prepared.stored_reads])
 
 
 def _alone(prepared: Iterable[bytes], rows: Generator[bytes, None, None]) -> Generator[bytes, None, None]:

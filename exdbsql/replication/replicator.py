@@ -19,9 +19,11 @@ import pathlib
 import secrets
 from collections.abc import Callable
 from functools import partial
+from math import inf
+from time import monotonic
 from typing import Any, Final
 
-from exdbsql.cluster.features import ENTRY_INDEX_KEYS, LEVEL_3_DDL, LOCK_EPOCHS, STAGED_COMMITS
+from exdbsql.cluster.features import ENTRY_INDEX_KEYS, LEVEL_3_DDL, LOCK_EPOCHS, STAGED_COMMITS, STORED_READS
 from exdbsql.cluster.host.node import COMMAND_LIMIT, too_large
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
@@ -38,11 +40,13 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import commit_ids, early_data
 from exdbsql.replication.detachment import Detachment, KeptTables
 from exdbsql.replication.discarded_rows import DiscardedRows, saved_scripts
+from exdbsql.replication.in_doubt_reads import reads_to_wire
 from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
 from exdbsql.replication.logged_sequences import LoggedSequences
 from exdbsql.replication.node_interface import Node
 from exdbsql.replication.node_local_writes import with_local_writes
 from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.notification_relay import NotificationRelay
 from exdbsql.replication.peer_builds import BuildService
 from exdbsql.replication.ranges.keeper import RangeKeeper
 from exdbsql.replication.rehearsals import Peers, rehearse_commit
@@ -106,6 +110,7 @@ class Replication:
         self.forget_plans: Callable[[], None] = lambda: None
         self._engine = engine
         self._start_timeout_s = start_timeout_s
+        self._start_deadline = inf
         self.node: Any = None
         self._prepared: dict[bytes, PreparedCommit] = {}
         self._unknown: dict[str, bytes] = {}
@@ -126,6 +131,8 @@ class Replication:
         self.log = ReplicatedStateMachine(engine, node_id, self._prepared, self._kept, storage)
         self.log.bound_chunks(max_rows, max_bytes)
         self._stages = StageSender(self.log)
+        self._relay = NotificationRelay(self.log)
+        self.log.broker.relay = self._relay_notifications
         self._part_prefix = early_data.new_token_prefix(node_id)
         self._builds = BuildService(engine, self.log, self.log.backup_marks)
         self.sql_addresses = SqlAddresses(self._builds)
@@ -158,6 +165,8 @@ class Replication:
         if self.storage is not None:
             self.is_ready = self.storage.has_log and not (awaits_seed or self.has_diverged)
             self.storage.start(detached=detached)
+            self._start_deadline = monotonic() + self._start_timeout_s
+            self.storage.is_cut_off = lambda: not self.node.can_commit()
             self.log.starting = None
             with self._engine.commit_lock:
                 review_tables(self._engine)
@@ -231,9 +240,13 @@ class Replication:
             self.wait_member()
 
     def wait_member(self) -> None:
-        """Like `wait_ready`, but also waits if rows were recovered from disk. Used before writes."""
+        """Like `wait_ready`, but also waits if rows were recovered from disk. Used before writes.
+
+        A node with such rows waits only during its start. If it is still cut off afterwards, it fails at once.
+        """
         if not self._is_member and self._detachment is None:
-            self.node.wait_ready(self._start_timeout_s)
+            is_offline = self.is_ready and monotonic() > self._start_deadline and not self.node.can_commit()
+            self.node.wait_ready(0 if is_offline else self._start_timeout_s)
             self.is_ready = self._is_member = not self.has_diverged
 
     def synchronised(self) -> None:
@@ -346,6 +359,27 @@ class Replication:
                 self.wait_member()
             self.node.require_quorum()
 
+    def notifies_locally(self, transaction: Transaction) -> bool:
+        """Whether a transaction with notifications commits without the log.
+
+        One that changes no permanent table uses the log, which orders it for all listeners, unless the node is cut off.
+        """
+        if self._detachment is not None:
+            return True
+        name = commit_ids.current.get()
+        if goes_through_log(transaction) or (name and commit_ids.is_bound(name) and transaction.has_writes):
+            return False
+        if any(store.kind is not REPLICATED and transaction.is_shared(store) for store in transaction.by_table):
+            return True
+        if not (self.is_ready and self.is_standby()):
+            return False
+        self.node.reads.begin(by_lease=False).wait()  # until the node has a leader again or is cut off
+        return bool(self.node.reads.is_cut_off)
+
+    def _relay_notifications(self, sent: Sent) -> None:
+        if self._detachment is None and self.node.can_commit():
+            self._relay.send(self.node, sent)
+
     def commit(self, transaction: Transaction, sent: Sent | None = None) -> None:
         """Commit a transaction; it is over either way. With notifications (`sent`), it always uses the log.
 
@@ -397,7 +431,9 @@ class Replication:
                 command = self._command_of(token, prepared, transaction, ahead)
             if sent is not None:
                 command = with_notifications(sent, command)
-            if self.storage is not None and prepared.kept_changes:
+            if prepared.local_reads and self.node.feature_level >= STORED_READS:
+                prepared.stored_reads = reads_to_wire(prepared.local_reads)
+            if self.storage is not None and prepared.needs_record:
                 self.storage.keep_prepared(token, prepared)
                 command = with_local_writes(self._take_place(token), token, command)
             if len(command) > ENTRY_BYTES and self._may_stage(len(command) > COMMAND_LIMIT):
@@ -484,9 +520,8 @@ class Replication:
                 self.node.require_level(level, "a corrected result")
 
     def _wait_for_earlier_incarnation(self, transaction: Transaction) -> None:
-        """Before a SERIALIZABLE transaction changes own tables: a commit that this node had under way when it ended may be about to come, and
-        has read them. What that was the disk does not tell."""
-        if transaction.has_writes:
+        """Below feature level 3, the disk does not tell which node-local rows an in-doubt commit has read."""
+        if transaction.has_writes and not (self.is_ready and self.node.feature_level >= STORED_READS):
             try:
                 self.wait_member()
             except BaseException:
@@ -543,7 +578,7 @@ class Replication:
                 self._engine.commit_prepared_locally(prepared)
             else:
                 self._engine.abort_prepared(prepared)
-                if self.storage is not None and prepared.kept_changes:
+                if self.storage is not None and prepared.needs_record:
                     self.storage.drop_prepared(token)
         if self.log.own_stages:
             self._stages.release(token)
@@ -570,6 +605,7 @@ class Replication:
     def wait_applied_everywhere(self) -> None:
         """Wait until all active nodes have applied what is committed here. A node that leaves meanwhile stops waiting."""
         if self._detachment is None:
+            self._relay.wait()
             with contextlib.suppress(ClusterError):
                 self.node.wait_applied_everywhere()
 
@@ -642,6 +678,7 @@ class Replication:
 
     def close(self) -> None:
         """Leave the cluster. Prepared commits stay on disk, because the next incarnation may receive them."""
+        self._relay.wait()
         self.node.close()
         if self._ranges is not None:
             self._ranges.close()

@@ -79,6 +79,7 @@ class ReplicatedStateMachine:
         starting: the storage during recovery, then None.
         early: the rows that this node sent before committing, or None.
         broker: receives the notifications of committed transactions in log order.
+        relay_prefix: begins the tokens of entries whose notifications this process has delivered already.
         named: the IDs of recent commits.
         backup_marks: the snapshots of backups of all nodes.
         stages: the parts of large commits.
@@ -98,6 +99,7 @@ class ReplicatedStateMachine:
         self.early: early_data.EarlyData | None = None
         self.named = commit_ids.CommitRegistry()
         self.broker = NotificationBroker()
+        self.relay_prefix = commit_ids.new_process()
         self.backup_marks = BackupMarks(engine)
         self.stages = Stages(engine)
         self.own_stages: dict[bytes, bytes] = {}
@@ -289,7 +291,7 @@ class ReplicatedStateMachine:
 
     def _apply_notifying(self, index: int, origin: Origin, command: bytes, sent: Sent) -> object:
         outcome = self.apply(index, origin, command)
-        if outcome is None:
+        if outcome is None and not command.startswith(_TRANSACTION + self.relay_prefix):
             self.broker.deliver(sent)
         return outcome
 

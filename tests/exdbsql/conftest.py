@@ -175,6 +175,9 @@ class ModelNode:
         if not self.log.has_quorum:
             raise NoQuorumError("ranks present 1 of 3")
 
+    def can_commit(self) -> bool:
+        return self.log.has_quorum and not self.stopped
+
     def wait_ready(self, timeout: float | None = None) -> None:
         self.require_quorum()
 

@@ -4,6 +4,7 @@ With waiting locks, rows are locked in batches while the query runs, since a req
 whose table rows have changed is computed again from their newest versions, or omitted if they no longer qualify.
 
 An optimistic transaction afterwards writes each row selected FOR UPDATE unchanged, so that certification checks it.
+It claims a DISTRIBUTED row instead, because an exchange would ship that write.
 
 Below a lock, the last element of each row is its *trace*: the input rows of its projection, and then the function that
 computes it again.
@@ -24,7 +25,8 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import KEY_SHARE, ROW_STRENGTHS, SHARED
 from exdbsql.schema.base.preemption import give_way
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import ConflictError, OperationalError
+from exdbsql.schema.model.table import TableKind
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
 
@@ -103,6 +105,8 @@ class QueryLocks:
             if table.clause.option and rows:
                 rows = self._claimed(rows, table, mode)
             keys = list(map(table.key, rows))
+            if txn.takes_locks and store.kind is TableKind.DISTRIBUTED and not table.clause.option:
+                txn.locker.await_reservations(store, keys)
             if txn.takes_locks and ((changed := lock_rows(txn, store, keys, mode, self._snapshot)) or store.moves):
                 newest = follow_moves(txn, store, keys, changed, mode, self._snapshot)
                 rows = list(_surviving(rows, table, newest, newer))
@@ -181,6 +185,14 @@ def _mark_selected(transaction: Transaction, locker: RowLocker) -> None:
         elif snapshot != transaction.snapshot and (changed := changed_rows(transaction, store, keys, mode, snapshot)):
             raise write_conflict(store, next(iter(changed)), None)  # A routine has moved the snapshot past the change.
         elif mode & (KEY_SHARE | SHARED):
+            locker.share(transaction, store, keys)
+        elif store.kind is TableKind.DISTRIBUTED:
+            if not locker.claim(transaction, store, keys, mode):
+                raise ConflictError(
+                    f"another transaction has changed a row of table {store.name} or selected it FOR UPDATE",
+                    hint="Run the transaction again, or use SET row_locks = wait.",
+                    table=store.name,
+                )
             locker.share(transaction, store, keys)
         else:
             transaction.write(store, {key: row for key in keys if (row := transaction.get(store, key))})

@@ -14,6 +14,7 @@ from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.lock_modes import COMMIT_REPLACE, RELATIONS, STRONG
 from exdbsql.schema.base.locks import new_lock
+from exdbsql.session.locking.recent_claims import RecentClaims
 
 _WAITING_SESSIONS: Final = ("waiting sessions",)
 """A guard that makes all optimistic commits of a standalone database take locks."""
@@ -122,6 +123,7 @@ class LockManager:
         local: the locks of a standalone database, a detached node, and LOCAL and DISTRIBUTED tables.
         cluster: the cluster-wide locks, or None outside a cluster.
         weak: the weak table locks.
+        recent_claims: the DISTRIBUTED rows that optimistic commits had selected FOR UPDATE.
         is_standalone: whether all locks are local.
         may_guard: an object that is false while no optimistic commit needs a lock.
     """
@@ -130,6 +132,7 @@ class LockManager:
         cluster: LockCalls | None = None if replication is None else getattr(replication.node, "locks", None)
         self.weak = WeakLocks() if cluster is None else cluster.weak
         self.local = LocalLocks(self.weak)
+        self.recent_claims = RecentClaims()
         self.is_standalone = replication is None
         self._waiting_sessions: set[Owner] = set()
         self.may_guard: object = self.local.guarded if replication is None else True
@@ -142,6 +145,11 @@ class LockManager:
 
     def _follow_detachment(self, is_detached: bool) -> None:
         self.cluster = None if is_detached else self._node_locks
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether the node cannot learn the outcomes of pending commits and exchanges now."""
+        return self._replication is not None and bool(self._replication.node.reads.is_cut_off)
 
     def new_owner(self) -> Owner:
         """The identity of a new session."""

@@ -303,9 +303,7 @@ class LockOwner:
             while not call.wait(max(0.0, min(POLL_S, ends - monotonic()))):
                 self.check_cancelled()
                 if monotonic() >= ends:
-                    raise OperationalError(
-                        "canceling statement due to lock timeout", sqlstate=sqlstate.LOCK_NOT_AVAILABLE
-                    )
+                    raise lock_timeout()
                 if is_mixed and monotonic() >= began + MIXED_WAIT_S:
                     self.counters.deadlocks += 1
                     raise _deadlock(f"The transaction has waited {MIXED_WAIT_S:g} s for a row of a node-local table.")
@@ -394,6 +392,11 @@ class LockOwner:
         self.manager.note_mode(self.owner, waits=False)
         for locks in self._used_for_session:
             locks.release(self.owner, session_ends=True)
+
+
+def lock_timeout() -> OperationalError:
+    """The error for a wait that has exceeded the setting."""
+    return OperationalError("canceling statement due to lock timeout", sqlstate=sqlstate.LOCK_NOT_AVAILABLE)
 
 
 def _deadlock(detail: str) -> OperationalError:

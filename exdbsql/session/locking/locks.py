@@ -29,12 +29,13 @@ from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.row_locker import Need
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base import lock_modes as modes
-from exdbsql.schema.base.lock_modes import COMMIT, IMPLICIT, KEY_SHARE, PRIORITY
+from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY
 from exdbsql.schema.errors import ClusterError, ConflictError
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.table import REPLICATED, TableKind
 from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.locking.ordered_sequences import OrderedSequences
 from exdbsql.session.locking.priority import TABLE_LOSSES, Losses
+from exdbsql.session.locking.recent_claims import slots_of
 from exdbsql.session.locking.statement_locks import StatementLocks
 from exdbsql.session.transactions.notifications import SessionNotifications
 
@@ -64,6 +65,7 @@ class SessionLocks(StatementLocks):
     """
 
     __slots__ = (
+        "_claimed",
         "_has_lost",
         "_shared",
         "checks_commit",
@@ -87,6 +89,7 @@ class SessionLocks(StatementLocks):
         self.guarded = manager.may_guard
         self.selected: list[tuple[TableStore, Sequence[Key], int, int]] = []
         self._shared: dict[tuple[TableStore, Key], Row | None] = {}
+        self._claimed: set[int] = set()
         self.losses: Losses | None = None
         self._has_lost = False
         self._refusal: ConflictError | None = None
@@ -160,6 +163,9 @@ class SessionLocks(StatementLocks):
             self.lock_deferred(transaction)
         if self._shared:
             transaction.shared = self._shared_reads(transaction) or None
+            for store, reads in (transaction.shared or {}).items():
+                if store.kind is TableKind.DISTRIBUTED:
+                    self._claimed |= slots_of(store.definition.id, reads.keys & self._held_keys(rows_of(store), CLAIM))
 
     def _lock_for_commit(self, transaction: Transaction) -> None:
         began, stores = monotonic(), [store for store in transaction.by_table if transaction.is_shared(store)]
@@ -246,6 +252,13 @@ class SessionLocks(StatementLocks):
         while len(self._shared) > mark[2]:
             self._shared.popitem()
         self.notifications.rollback_to(mark[3])
+
+    def release(self) -> None:
+        """Release the transaction's locks."""
+        if self._claimed:
+            self.manager.recent_claims.add(self._claimed, self._engine.head[0])
+            self._claimed.clear()
+        super().release()
 
     def end(self) -> None:
         """Release the locks after a commit has been applied, or after a rollback. Call it if `active`."""

@@ -12,6 +12,7 @@ In a cluster, the locks of new keys and referenced rows are queued, so that they
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import lru_cache
 from itertools import filterfalse
+from time import monotonic
 from typing import Any, Final, NamedTuple
 
 from exdbsql.cluster.locks.table import ALL, LockRequest
@@ -20,15 +21,16 @@ from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locker import Need, Space, is_written_by_others
 from exdbsql.engine.txn.row_locks import changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.base.lock_modes import CLAIM, KEY_SHARE, SHARED
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.table import REPLICATED, TableKind
 from exdbsql.session.locking.lock_manager import LockManager
-from exdbsql.session.locking.lock_owner import LockOwner
+from exdbsql.session.locking.lock_owner import LockOwner, lock_timeout
 
 _COVER_UPDATED: Final = modes.NO_KEY_UPDATE | modes.FOR_UPDATE | modes.REPLACED
 """The locks that may save an update its request to the leader."""
@@ -184,17 +186,48 @@ class StatementLocks(LockOwner):
         keys = [key for key in keys if key not in self._held_keys(space, mode)]
         if not keys or transaction.former is not None:  # A replay must select the same rows.
             return not keys
-        if is_written_by_others(self._engine.snapshots, transaction, store, keys):
+        if is_written_by_others(self._engine.snapshots, transaction, store, keys) or self._reserved(store, keys):
             return False
-        if not self.waits and _has_changed(transaction, store, keys, mode):
+        if not self.waits and self._has_changed(transaction, store, keys, mode):
             return False
         position = self.position
         if not self.lock([(space, keys, mode)], waits=False):
             return False
-        if not self.waits and _has_changed(transaction, store, keys, mode):  # The last holder has just committed.
+        if not self.waits and self._has_changed(transaction, store, keys, mode):  # The last holder has just committed.
             self.unlock_from(position)
             return False
         return True
+
+    def _has_changed(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int) -> bool:
+        snapshot, claims = transaction.snapshot, self.manager.recent_claims
+        if store.kind is TableKind.DISTRIBUTED and claims.any_after(snapshot, store.definition.id, keys):
+            return True
+        return store.dropped or bool(changed_rows(transaction, store, keys, mode, snapshot))
+
+    def _reserved(self, store: TableStore, keys: Sequence[Key]) -> list[Key]:
+        """The keys that an exchange or a pending commit is changing."""
+        if not (store.reserved.keys or store.reserved.spilled):
+            return []
+        with self._engine.commit_lock:
+            return [key for key in keys if store.reserved.key_taken(key, None)]
+
+    def await_reservations(self, store: TableStore, keys: Sequence[Key]) -> None:
+        """Wait while an exchange or a pending commit is changing one of these node-local rows.
+
+        Raises:
+            ConflictError: the node is cut off, so the wait could last as long as its absence.
+            OperationalError: as `acquire`.
+        """
+        ends = monotonic() + self.lock_timeout_s
+        for key in self._reserved(store, keys):
+            self.on_wait()
+            while self._reserved(store, [key]):
+                if self.manager.is_cut_off:
+                    raise constraints.pending_conflict(store, constraints.key_text(store, key))
+                if monotonic() >= ends:
+                    raise lock_timeout()
+                self.pause()
+                self.check_cancelled()
 
     def lock_sequence(self, sequence_id: int) -> None:
         """With waiting locks, wait for uncommitted DDL on a sequence, and delay later DDL until the transaction ends."""
@@ -210,7 +243,3 @@ def _use_of_sequence(sequence_id: int) -> modes.TableLocks:
 def _may_free_values(store: TableStore) -> bool:
     """Whether an update that keeps all key columns can free a value. Checks wait for UPDATED, but not for FOR UPDATE."""
     return bool(store.exclusions) or any(index.is_computed for index in store.unique_indexes)
-
-
-def _has_changed(transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int) -> bool:
-    return store.dropped or bool(changed_rows(transaction, store, keys, mode, transaction.snapshot))

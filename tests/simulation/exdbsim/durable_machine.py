@@ -47,6 +47,9 @@ class SimulatedNode:
     def supports_level(self, level: int) -> bool:
         return True
 
+    def can_commit(self) -> bool:
+        return self.replica.has_quorum()
+
     def require_quorum(self) -> None:
         if not self.replica.has_quorum():
             raise NoQuorumError(self.replica.quorum_report().text)

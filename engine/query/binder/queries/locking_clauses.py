@@ -5,8 +5,7 @@
    so only the rows that it returns are locked.
 3. A subquery with LIMIT locks its own rows.
 
-DISTRIBUTED tables are rejected, because their unchanged rows would be sent to other nodes. As in PostgreSQL, so are
-grouped queries and the nullable side of an outer join.
+As in PostgreSQL, grouped queries and the nullable side of an outer join are rejected.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 
 _OPTIONS: Final = ("", "SKIP LOCKED", "NOWAIT")
@@ -190,8 +189,6 @@ class Locking:
 
     def _table_lock(self, source: Source, table: Table, clause: Clause) -> RowLock:
         context = self._scope.context
-        if table.kind is TableKind.DISTRIBUTED:
-            raise NotSupportedError(f'{clause} of the DISTRIBUTED table "{table.name}" is not supported')
         if table.query is not None:
             message = f'cannot lock rows in materialized view "{table.name}"'
             raise context.error(None, message, sqlstate.WRONG_OBJECT_TYPE)

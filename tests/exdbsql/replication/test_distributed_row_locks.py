@@ -1,0 +1,98 @@
+"""Locking clauses on DISTRIBUTED tables."""
+
+import random
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import exdbsql
+from waiting import DEADLINE_S, eventually
+
+from ..real_nodes import nodes
+from .test_offline_site import HUB, SITE, run
+
+both_modes = pytest.mark.parametrize("mode", ["wait", "optimistic"])
+NEXT = "SELECT id FROM x ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED"
+LOCK_A = "SELECT v FROM x WHERE id = 'a' FOR UPDATE"
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with nodes(tmp_path, (1, 0)) as made:
+        run(made.connect(HUB), "INSERT INTO x VALUES ('a', 0), ('b', 0)")
+        run(made.connect(SITE), "GATHER x FROM 0")
+        yield made
+
+
+def begin(cluster, mode):
+    con, level = cluster.connect(SITE), "READ COMMITTED" if mode == "wait" else "REPEATABLE READ"
+    run(con, f"SET row_locks = {mode}; BEGIN ISOLATION LEVEL {level}")
+    return con
+
+
+@both_modes
+def test_workers_get_different_rows_without_the_hub(cluster, mode):
+    cluster.crash(HUB)
+    workers = [begin(cluster, mode) for _ in range(3)]
+    assert [con.execute(NEXT).fetchall() for con in workers] == [[("a",)], [("b",)], []]
+    with pytest.raises(exdbsql.OperationalError, match="could not obtain lock"):
+        workers[2].execute("SELECT FROM x FOR SHARE NOWAIT")
+    run(workers[0], "DELETE FROM x WHERE id = 'a'; COMMIT")
+    workers[1].execute("COMMIT")
+    assert workers[0].execute(NEXT).fetchall() == [("b",)]
+
+
+@both_modes
+def test_a_locked_row_is_no_change(cluster, mode):
+    run(begin(cluster, mode), f"{LOCK_A}; COMMIT")
+    run(cluster.connect(HUB), "UPDATE x SET v = 1")
+    con = cluster.connect(SITE)
+    con.execute("GATHER x FROM 0")
+    assert con.execute(LOCK_A).fetchall() == [(1,)]
+
+
+@both_modes
+def test_a_holder_does_not_overwrite_what_an_exchange_has_brought(cluster, mode):
+    con = begin(cluster, mode)
+    con.execute(LOCK_A)
+    run(cluster.connect(HUB), "UPDATE x SET v = 5")
+    run(cluster.connect(SITE), "GATHER x FROM 0")
+    with pytest.raises(exdbsql.ConflictError):
+        run(con, "UPDATE x SET v = 1 WHERE id = 'a'; COMMIT")
+
+
+def test_an_incoming_row_is_locked_until_its_exchange_ends(cluster):
+    run(cluster.connect(HUB), "UPDATE x SET v = 5 WHERE id = 'a'")
+    source, target = (cluster.databases[node].engine.exchange for node in (HUB, SITE))
+    list(target.prepare("incoming", [(HUB, list(source.read_changes(target.vectors(["x"]))))]))
+    assert cluster.connect(SITE).execute(NEXT).fetchall() == [("b",)]
+    with pytest.raises(exdbsql.OperationalError, match="lock timeout"):
+        run(begin(cluster, "wait"), f"SET lock_timeout = 1; {LOCK_A}")
+    con, waits = begin(cluster, "wait"), []
+    con.session.block.locks.on_wait = lambda: waits.append(True)
+    with ThreadPoolExecutor(1) as pool:
+        rows = pool.submit(lambda: con.execute(LOCK_A).fetchall())
+        eventually(lambda: waits)
+        list(target.finish("incoming", True))
+        assert rows.result(DEADLINE_S) == [(5,)]
+    run(con, "UPDATE x SET v = v + 1; COMMIT")
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_an_unchanged_row_orders_optimistic_transactions(cluster, seed):
+    rng, script = (
+        random.Random(seed),
+        ["BEGIN", "TABLE l", LOCK_A, "INSERT INTO seen SELECT count(*) FROM seen", "COMMIT"],
+    )
+    run(cluster.connect(SITE), "CREATE LOCAL TABLE seen (n bigint)")
+    steps = {cluster.connect(SITE): 0 for _ in range(3)}
+    for con in rng.choices(list(steps), k=300):
+        try:
+            con.execute(script[steps[con] % len(script)])
+            steps[con] += 1
+        except exdbsql.ConflictError:
+            con.rollback()
+            steps[con] = 0
+    seen = [n for (n,) in cluster.connect(SITE).execute("SELECT n FROM seen ORDER BY n")]
+    assert len(seen) > 10
+    assert seen == list(range(len(seen)))
