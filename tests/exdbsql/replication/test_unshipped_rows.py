@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+from exdbsql.metrics import prometheus
+from exdbsql.monitoring.status import database_status
 from waiting import eventually
 
 from .. import real_nodes
@@ -44,6 +46,7 @@ def test_only_unshipped_rows_are_saved_and_only_once(pair):
     (saved,) = files(pair, 1)
     hub.execute(saved.read_text())
     assert hub.execute("TABLE x").fetchall() == [("late", 2)] and not files(pair, 0)
+    assert b"exdbsql_discarded_files 1" in prometheus.exposition(database_status(pair.databases[1]))
     saved.unlink()
     restart_site(pair)
     assert not files(pair, 1)
@@ -92,3 +95,5 @@ def test_a_row_outside_an_index_survives_restarts(pair):
         restart_site(pair)
         for node_id in (0, 1):
             assert pair.connect(node_id).execute("SELECT id FROM x WHERE v IN (2, 3)").fetchall() == [("n/a",)]
+    pair.connect(1).execute("EVICT x RECEIVED BY 0")
+    assert pair.connect(1).execute("TABLE x").fetchall() == []
