@@ -46,6 +46,7 @@ SECTIONS = {
     "memory": Section("memory.py", "--rows 20000"),
     "disk": Section("disk.py", "--rows 20000 --scale 1 --rounds 1 --statement-rows 2000"),
     "disk-cluster": Section("disk_cluster.py", "--megabytes 30 --scale 1"),
+    "sites": Section("sites.py", "--sites 2 --history 200 --collected 2000 --idle-seconds 1"),
     "search": Section("search.py", "--rows 10000 --runs 20 --workloads jsonb exclusion"),
     "routines": Section("routines.py", "--rounds 1"),
     "embedded": Section("application.py --modes default,locks", "--orders 2000 --rounds 1"),

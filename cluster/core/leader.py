@@ -215,7 +215,7 @@ class Leader:
             c.become_follower(None)
         elif self.handing_to is not None and c.now >= self.handing_until:
             self.handing_to = None
-        elif self.handing_to is None and c.membership.leaving:
+        elif self.handing_to is None and (c.membership.leaving or c.sites.need_another_leader()):
             self.hand_over(None)
 
     def answering(self) -> set[int]:

@@ -7,7 +7,8 @@ A site is in no quorum, so these rules affect only timing and traffic:
 3. It asks for no read lease, because commits wait for the holder of one.
 4. Data in flight is resent after a reconnection, and otherwise only after a long time. The transport loses nothing
    while a site is connected, and duplicates would fill its link. Probes carry no entries, so they are cheap to repeat.
-5. No node dials it. It therefore learns of new voters from those that it reaches.
+5. No node dials it. It therefore learns of new voters from those that it reaches, and a leader without a rank
+   transfers its leadership.
 """
 
 from __future__ import annotations
@@ -59,6 +60,13 @@ class Sites:
         c, progress = self.core, self.core.leading.progress
         since_ms = c.now - (DOUBT_BEATS + 0.5) * c.config.site_heartbeat_ms
         return {i for i in self.ids if i in progress and progress[i].heard_ms < since_ms}
+
+    def need_another_leader(self) -> bool:
+        """Whether this leader has lost its rank, and has members that may be sites (rule 5)."""
+        c = self.core
+        if c.configuration.rank(c.id) or c.is_changing or c.rule.callback is not None:
+            return False
+        return any(not m.rank and m.node_id != c.id for m in c.configuration.members)
 
     # ---- on a site ----
 

@@ -42,7 +42,7 @@ from exdbsql.cluster.replica.outbox import Outbox, batches
 from exdbsql.cluster.replica.status import QuorumCount, ReplicaStatus, count_of, status_of
 from exdbsql.cluster.state_machine import Origin, StateMachine
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ClusterStoppedError, OperationalError
+from exdbsql.schema.errors import ClusterError, ClusterStoppedError, OperationalError
 
 __all__ = ["Replica", "ReplicaConfig"]
 
@@ -387,6 +387,10 @@ class Replica:
         if self.applier.detached and self.core.phase not in ENDED:
             raise ClusterStoppedError(
                 "this node was told to leave and no longer applies the log: attach it, or start it again"
+            )
+        if self.config.hub_only:
+            raise ClusterError(
+                "no node could join this one, because it is hub_only", hint="Restart it without hub_only."
             )
         self.has_ready = True
         return self.core.fork()

@@ -2,7 +2,10 @@
 
 from collections import Counter
 
+import pytest
+
 from exdbsql.cluster.core.entries import Append
+from exdbsql.schema.errors import ClusterError
 
 from ..replicas import Cluster, members
 
@@ -82,3 +85,12 @@ def test_a_site_finds_a_leader_that_joined_in_its_absence():
     cluster.cut.remove(frozenset((0, 1)))
     cluster._connect(0, 1)
     cluster.run(lambda: cluster.nodes[1].peers().keys() == {0, 2})
+
+
+def test_only_a_node_that_sites_dial_keeps_the_leadership():
+    cluster = star(1, 1, 1, 0)
+    demoted = cluster.nodes[cluster.leader()]
+    demoted.change_member(demoted.core.me._replace(rank=0))
+    cluster.run(lambda: demoted.core.leader not in (None, demoted.core.id))
+    with pytest.raises(ClusterError, match="hub_only"):
+        cluster.nodes[3].force_go_on()

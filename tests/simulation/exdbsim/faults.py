@@ -258,7 +258,7 @@ class Faults:
     def go_on_alone(self) -> None:
         """An operator forces a node to go on, mistaken or not about the others."""
         world = self.world
-        nodes = [n for n in world.alive() if not n.replica.core.membership.leaving]
+        nodes = [n for n in world.alive() if not (n.replica.core.membership.leaving or n.replica.config.hub_only)]
         if nodes:
             self._force(world.rng.choice(nodes))
 
@@ -275,7 +275,7 @@ class Faults:
     def lose_all_but_one(self) -> None:
         """All are lost for good but one, which an operator tells to go on; the others begin anew and join it."""
         world = self.world
-        able = [n for n in world.alive() if n.replica.core.phase in IN_CLUSTER]
+        able = [n for n in world.alive() if n.replica.core.phase in IN_CLUSTER and not n.replica.config.hub_only]
         if not able:
             return
         node = world.rng.choice(able)
