@@ -15,7 +15,8 @@ from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.exchange_machine import TABLES
 from exdbsim.exchange_world import ExchangeWorld
 from exdbsql.cluster.exchange import tasks
-from exdbsql.cluster.exchange.operations import Gather, Scatter
+from exdbsql.cluster.exchange.gather import Gather
+from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.engine.replication.installation import Installation
 from exdbsql.engine.replication.prepared_exchange import PreparedExchange
 from exdbsql.schema.errors import ProtocolError
