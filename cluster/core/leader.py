@@ -432,6 +432,8 @@ class Leader:
                 self._news_for_all = index
                 if entry.node_id in self.core.sites.ids:
                     self.hasten(entry.node_id, index)
+                else:  # a site may wait for the verdict of a SCATTER
+                    self._urgent = max(self._urgent, index)
             elif entry.node_id != self.core.id:
                 self.hasten(entry.node_id, index)
 

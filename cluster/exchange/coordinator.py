@@ -222,7 +222,7 @@ class ExchangeCoordinator:
             self._in_doubt.add(operation.name)
             self._orphans.add(operation.name)
         elif isinstance(result, ExchangeReport) and result.travelled:
-            self.peers.has_news = True
+            self.peers.partners.update(operation.nodes)
         operation.asker(result)
 
     def cancel(self, done: Done) -> None:
@@ -379,7 +379,7 @@ class ExchangeCoordinator:
             self._host.finish(InternalError(f"cannot apply the rows of an exchange: {error!r:.200}"))
             raise
         else:
-            self.peers.has_news = True
+            self.peers.partners.add(origin)
             self._answers.send(origin, name, frames.frame(frames.FINISHED, name, commit))
 
     def _discard(self, origin: int, name: str) -> None:

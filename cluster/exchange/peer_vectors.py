@@ -4,7 +4,7 @@ They serve for monitoring and for DROP TABLE: every exchange asks for current ve
 applied rows. It asks for those of the others only while somebody reads the counts.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final
 
 from exdbsql.cluster.exchange import frames
@@ -26,13 +26,14 @@ class PeerVectors:
         known: the vectors by (table id, node id). The dict is replaced and never modified, so any thread may read it.
         announced: like `known`, but only those whose sender has confirmed the table's id, so a rename cannot mislead.
         is_wanted: set by any thread to request a survey.
-        has_news: this node has applied rows since its last announcement.
+        partners: the nodes with which this one has exchanged rows since its last announcement.
     """
 
     def __init__(self, store: ExchangeStore, host: ReplyHost) -> None:
         self.known: dict[tuple[int, int], Vector] = {}
         self.announced: dict[tuple[int, int], Vector] = {}
-        self.is_wanted = self.has_news = False
+        self.is_wanted = False
+        self.partners: set[int] = set()
         self._store = store
         self._host = host
         self._surveys: dict[str, tuple[set[int], int, Callable[[object], None]]] = {}
@@ -77,18 +78,19 @@ class PeerVectors:
             node_id, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors), None, [*ids.values()])
         )
 
-    def tick(self, connected: list[int]) -> None:
-        """Send what is due and end overdue surveys. Called ten times a second."""
+    def tick(self, connected: list[int], sites: Collection[int]) -> None:
+        """Send what is due and end overdue surveys. Called ten times a second. A site hears only of its own exchanges."""
         self._ticks += 1
         for name, (_, deadline, _) in list(self._surveys.items()):
             if deadline <= self._ticks:
                 self._end(name)
         if self.is_wanted and self._next_survey <= self._ticks:
             self.survey(connected, lambda result: None)
-        if self.has_news:
-            self.has_news = False
+        if self.partners:
+            partners, self.partners = self.partners, set()
             for node in connected:
-                self.send(node)
+                if node in partners or node not in sites:
+                    self.send(node)
 
     def close(self) -> None:
         """End all surveys."""

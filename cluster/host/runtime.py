@@ -401,7 +401,7 @@ class Runtime:
             self._refresh()
             self.ready_loop.is_far = self._transport is not None and self._transport.round_trip_s() > FAR_S
             self.coordinator.settle_orphans()
-            self.coordinator.peers.tick(self.connected())
+            self.coordinator.peers.tick(self.connected(), self.status.sites)
             self.apply_wait.ask_again()
             self.progress.tick(loop.time(), self.status.commit, self.status.applied, self.members(), self.connected())
             self.locks.service.tick()

@@ -1,0 +1,46 @@
+"""The connections of a site, on a simulated clock."""
+
+from exdbsql.cluster.parameters import TcpParameters
+from exdbsql.cluster.transport.failure_detector import FailureDetector
+from exdbsql.cluster.transport.frames import BULK, CONTROL
+from exdbsql.cluster.transport.peer import Peer
+
+
+class FakeLink:
+    def __init__(self, channel):
+        self.channel, self.closed_at = channel, None
+        self.now = self.last_heard = self.last_pinged = self.pings = 0
+
+    def has_drained(self):
+        return False
+
+    def ping(self):
+        self.pings, self.last_pinged = self.pings + 1, self.now
+
+    def abort(self):
+        self.closed_at = self.closed_at or self.now
+
+
+def after_a_minute(*receiving):
+    """Return the control and the bulk connection. Data arrives only on the named channels."""
+    peer, detector = Peer(1), FailureDetector(TcpParameters())
+    peer.is_one_way, peer.incoming = True, {channel: FakeLink(channel) for channel in (CONTROL, BULK)}
+    for now in range(61):
+        for link in peer.links():
+            link.now = now
+            if link.channel in receiving:
+                link.last_heard = now
+        detector.check(peer, now, 0)
+    return peer.links()
+
+
+def test_working_connections_are_rarely_pinged():
+    assert [(link.pings, link.closed_at) for link in after_a_minute(CONTROL, BULK)] == [(0, None), (3, None)]
+
+
+def test_a_transfer_keeps_a_starved_connection_open_for_longer():
+    assert [link.closed_at for link in after_a_minute(BULK)] == [60, None]
+
+
+def test_a_silent_site_is_disconnected():
+    assert [link.closed_at for link in after_a_minute()] == [10, 10]
