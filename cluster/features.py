@@ -45,6 +45,9 @@ SITE_LINKS: Final = 3
 STORED_READS: Final = 3
 """Records of pending SERIALIZABLE commits that list their node-local reads."""
 
+PARTIAL_REPLICAS: Final = 3
+"""The level of row filters and EVICT, after which a node holds only a part of a DISTRIBUTED table."""
+
 SUPPORTED_LEVEL: Final = 3
 """The highest level of this version. A level includes all lower ones."""
 

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
-from exdbsql.cluster.features import LEVEL_3_DDL, SUPPORTED_LEVEL
+from exdbsql.cluster.features import PARTIAL_REPLICAS, SUPPORTED_LEVEL
 from exdbsql.cluster.information import ClusterInfo, ClusterState, ExchangeReport, NodeInfo, QuorumReport
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
@@ -208,7 +208,7 @@ class NodeCalls:
 
     def _prepare_partial_replica(self, feature: str) -> None:
         self._session.renew()  # the constants of the conditions may have taken a snapshot
-        self._node.require_level(LEVEL_3_DDL, feature)
+        self._node.require_level(PARTIAL_REPLICAS, feature)
 
     @contextmanager
     def _exchanging(self, call: str) -> Iterator[Wait]:

@@ -86,5 +86,6 @@ class ExchangeTables:
         return style.run(folded, self._where[name], table, self._visible, self._evaluate)
 
     def _evaluate(self, expressions: list[str]) -> Sequence[Any]:
-        (row,) = self._session.run(f"SELECT {', '.join(expressions)}")[1] or ()
-        return row
+        rows = self._session.run(f"SELECT {', '.join(expressions)}")[1]
+        assert rows is not None
+        return rows[0]
