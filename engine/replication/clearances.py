@@ -24,6 +24,7 @@ from exdbsql.engine.mvcc.version_vectors import node_of
 from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.shipment import Inventory
+from exdbsql.schema.base.steps import Steps
 
 
 @dataclass(slots=True)
@@ -68,7 +69,7 @@ class Clearances:
 
     def learn(
         self, answers: Mapping[int, Inventory | None], asked_at: Mapping[int, int], own: Knowledge, *, deletes_win: bool
-    ) -> None:
+    ) -> Steps[None]:
         """Apply the rules to the answers of all other members. They concern only the dots that `asked_at` covers."""
         self._members = {node: self._members.get(node) or _Member() for node in answers}
         self._defers_all = deletes_win
@@ -81,6 +82,7 @@ class Clearances:
             if (inventory := answers[node]) is not None:
                 self._judge(member, inventory, asked_at)
                 member.confirm(received_here)
+                yield len(asked_at)
 
     def _judge(self, member: _Member, inventory: Inventory, asked_at: Mapping[int, int]) -> None:
         own, knowledge = DotSet.up_to(asked_at), inventory.knowledge

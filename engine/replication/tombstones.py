@@ -50,7 +50,7 @@ def sweep(
     dots, forms = store.distributed, (None, form_of(store, database.dictionary))
     assert dots is not None
     answers = {node: one if one is not None and one.form in forms else None for node, one in members.items()}
-    clearances.learn(answers, asked_at, dots.knowledge, deletes_win=store.definition.on_conflict == NEWEST_WINS)
+    yield from clearances.learn(answers, asked_at, dots.knowledge, deletes_win=store.definition.on_conflict == NEWEST_WINS)
     yield from forget(database, store, [_after_swept(dots, clearances.cleared_by(node)) for node in members])
     linked = [node for node in members if node in neighbours]
     if len(linked) < len(members) and database.sends_keys:  # feature level 3
