@@ -475,7 +475,7 @@ class Exchange:
     def plan_eviction(self, conditions: Mapping[str, Condition | None]) -> Callable[[Receipts], Steps[Counts]]:
         """Bind conditions to the present tables, and return the function that evicts. Raises as `vectors`."""
         with self._database.commit_lock:
-            eviction = Eviction(self._database, [(*self._dots(name), one) for name, one in conditions.items()])
+            eviction = Eviction(self._database, self, [(*self._dots(name), one) for name, one in conditions.items()])
 
         def evict(receipts: Receipts) -> Steps[Counts]:
             with closing(eviction.run(receipts)) as steps:

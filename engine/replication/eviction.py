@@ -14,7 +14,7 @@ reserves nothing that could fail another commit, and may stop after any step.
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, closing
 from functools import partial
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING, Protocol, TypeAlias
 
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.table import TableStore
@@ -30,12 +30,12 @@ from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.reads import NEWEST_READS
 from exdbsql.engine.txn.row_locker import Space
 from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.shipment import Condition, Inventory
+from exdbsql.schema.base.shipment import Condition, Inventory, RowFilter
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import ConflictError
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.state import EngineState
 
 Receipts: TypeAlias = Mapping[int, Mapping[str, Inventory]]
 """The synced inventories of the receivers, by node and table."""
@@ -46,11 +46,20 @@ Counts: TypeAlias = tuple[dict[str, int], dict[str, int]]
 LockFreeRows: TypeAlias = Callable[[Space, Sequence[Key]], AbstractContextManager[Sequence[Key]]]
 
 
+class Hooks(Protocol):
+    """What an eviction uses of ``distributed.Exchange``."""
+
+    compile_filter: Callable[[TableStore, str], RowFilter]
+    lock_free_rows: LockFreeRows
+
+
 class Eviction:
     """One eviction of several tables. All calls and steps need the commit lock."""
 
-    def __init__(self, database: "Database", tables: Sequence[tuple[TableStore, Dots, Condition | None]]) -> None:
-        self._tables = {table[0].name: _TableEviction(database, *table) for table in tables}
+    def __init__(
+        self, database: "EngineState", hooks: Hooks, tables: Sequence[tuple[TableStore, Dots, Condition | None]]
+    ) -> None:
+        self._tables = {table[0].name: _TableEviction(database, hooks, *table) for table in tables}
 
     def check_tables(self) -> None:
         """Raise ConflictError if DDL has outdated a condition, a receipt or the foreign keys."""
@@ -73,10 +82,13 @@ class Eviction:
 
 
 class _TableEviction:
-    def __init__(self, database: "Database", store: TableStore, dots: Dots, condition: Condition | None) -> None:
+    def __init__(
+        self, database: "EngineState", hooks: Hooks, store: TableStore, dots: Dots, condition: Condition | None
+    ) -> None:
         self.store = store
         self.evicted = self.kept = 0
         self._database = database
+        self._hooks = hooks
         self._dots = dots
         self._condition = condition
         self._form = form_of(store, database.dictionary)
@@ -91,7 +103,7 @@ class _TableEviction:
 
     def accept(self, receipts: Mapping[int, Inventory]) -> None:
         """The dots of another table with the same name would prove nothing."""
-        compile_filter = partial(self._database.exchange.compile_filter, self.store)
+        compile_filter = partial(self._hooks.compile_filter, self.store)
         for node, receipt in receipts.items():
             if receipt.form != self._form:
                 raise altered_table(self.store.name, node)
@@ -126,7 +138,7 @@ class _TableEviction:
         wanted = {key: row for key, row in found if row is None or condition is None or condition(row)}
         dots = self._confirmed(wanted)
         candidates = {key: row for key in dots if (row := wanted[key]) is not None}
-        with database.exchange.lock_free_rows(rows_of(store), list(candidates)) as free:
+        with self._hooks.lock_free_rows(rows_of(store), list(candidates)) as free:
             unused = without_pending_use(database, store, {key: candidates[key] for key in free})
             gone = references.release_unreferenced(unused)
             evict_keys(database, store, {key: dots[key] for key in dots if key in gone or key not in candidates}, gone)
@@ -146,7 +158,7 @@ def holds(receiver: Causality, dot: Dot, row: Row | None) -> bool:
     return receiver.has_seen(dot, row) and not covers(receiver.knowledge.evicted, dot)
 
 
-def evict_keys(database: "Database", store: TableStore, gone: Mapping[Key, Dot], with_rows: Collection[Key]) -> None:
+def evict_keys(database: "EngineState", store: TableStore, gone: Mapping[Key, Dot], with_rows: Collection[Key]) -> None:
     """Commit the removal of some dots, and of the rows among them. The caller holds the commit lock."""
     if gone:
         assert store.distributed is not None

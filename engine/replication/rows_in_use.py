@@ -15,10 +15,10 @@ from exdbsql.schema.base.shipment import ScratchMap
 from exdbsql.schema.base.steps import Steps
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.state import EngineState
 
 
-def without_pending_use(database: "Database", store: TableStore, rows: dict[Key, Row]) -> dict[Key, Row]:
+def without_pending_use(database: "EngineState", store: TableStore, rows: dict[Key, Row]) -> dict[Key, Row]:
     """Return the rows that no open transaction, prepared commit or exchange has changed or referenced.
 
     Only its own thread may read a transaction's spilled writes, so those count as using every row.
@@ -35,7 +35,7 @@ def without_pending_use(database: "Database", store: TableStore, rows: dict[Key,
     return {key: row for key, row in rows.items() if not (taken(key, None) or relied_on(key, None))}
 
 
-def _open_writes(database: "Database", store: TableStore) -> list[Writes]:
+def _open_writes(database: "EngineState", store: TableStore) -> list[Writes]:
     overlays = (one.by_table.get(store) for one in list(database.snapshots.holders) if isinstance(one, Transaction))
     return [overlay.writes for overlay in overlays if overlay is not None]
 
@@ -46,7 +46,7 @@ class ReferenceCounts:
     A search for each piece would be unbounded without an index, or for a row with many children.
     """
 
-    def __init__(self, database: "Database", references: Sequence[Reference]) -> None:
+    def __init__(self, database: "EngineState", references: Sequence[Reference]) -> None:
         self._database = database
         self._counts: list[tuple[Reference, ScratchMap]] = [
             (one, SpilledMap(database.disk) if one.parent.is_on_disk else {}) for one in references

@@ -20,10 +20,10 @@ from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.model.conflict_policy import NEWEST_WINS
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.state import EngineState
 
 
-def inventory_of(database: "Database", store: TableStore, dots: Dots) -> Inventory:
+def inventory_of(database: "EngineState", store: TableStore, dots: Dots) -> Inventory:
     """Return what this node has of a table."""
     knowledge = dots.knowledge
     absent = {}
@@ -39,7 +39,7 @@ def check_unaltered(store: TableStore, dots: Dots) -> None:
 
 
 def sweep(
-    database: "Database",
+    database: "EngineState",
     store: TableStore,
     clearances: Clearances,
     asked_at: Mapping[int, int],
@@ -50,7 +50,9 @@ def sweep(
     dots, forms = store.distributed, (None, form_of(store, database.dictionary))
     assert dots is not None
     answers = {node: one if one is not None and one.form in forms else None for node, one in members.items()}
-    yield from clearances.learn(answers, asked_at, dots.knowledge, deletes_win=store.definition.on_conflict == NEWEST_WINS)
+    yield from clearances.learn(
+        answers, asked_at, dots.knowledge, deletes_win=store.definition.on_conflict == NEWEST_WINS
+    )
     yield from forget(database, store, [_after_swept(dots, clearances.cleared_by(node)) for node in members])
     linked = [node for node in members if node in neighbours]
     if len(linked) < len(members) and database.sends_keys:  # feature level 3
@@ -63,7 +65,7 @@ def _after_swept(dots: Dots, cleared: DotSet) -> dict[int, int]:
     return {origin: edges[1] for origin, edges in ranges.items() if edges[0] == 0}
 
 
-def forget(database: "Database", store: TableStore, vectors: Iterable[Mapping[int, int]]) -> Steps[int]:
+def forget(database: "EngineState", store: TableStore, vectors: Iterable[Mapping[int, int]]) -> Steps[int]:
     """Forget the tombstones that all vectors cover, and return their number."""
     dots, total = store.distributed, 0
     assert dots is not None
@@ -80,7 +82,7 @@ def forget(database: "Database", store: TableStore, vectors: Iterable[Mapping[in
     return total
 
 
-def _evict(database: "Database", store: TableStore, dots: Dots, handed: Mapping[int, int]) -> Steps[None]:
+def _evict(database: "EngineState", store: TableStore, dots: Dots, handed: Mapping[int, int]) -> Steps[None]:
     if covers_all(dots.swept, handed):
         return
     for keys in pieces(key for _, block in dots.blocks_between(dots.swept, handed) for key in block.values()):

@@ -1,6 +1,8 @@
 """Eviction and the sweep of tombstones, through real coordinators. Node 0 is the hub."""
 
+import gc
 import shutil
+import tracemalloc
 from contextlib import ExitStack, closing
 from unittest.mock import patch
 
@@ -267,3 +269,40 @@ def test_a_tombstone_that_can_win_stays_until_the_changes_of_the_members_have_ar
     hub.do("gather", None, [1])
     collect(site, 3, 3, to=[])
     assert swept(hub) == [0]
+
+
+def test_a_tombstone_that_fills_a_gap_is_swept(start):
+    hub, site = start()
+    collect(hub, 1, 2, to=[])
+    hub.run("DELETE FROM t WHERE id = 2")
+    hub.do("scatter", None, [1], filters={"t": "odd"})
+    assert site.engine.exchange.tombstones("t") == 0
+    hub.do("scatter", None, [1])
+    assert site.engine.exchange.tombstones("t") == 1 and swept(site) == [0]
+
+
+@pytest.mark.slow
+def test_memory_and_checkpoints_stay_flat(start, monkeypatch, tmp_path):
+    """The hub deletes what it has received, so both nodes stay small."""
+    monkeypatch.setattr(pieces, "PIECE_ROWS", 1000)
+    hub, site = start(schema=[TABLE, "CREATE INDEX ON t (up)"], durable=(0, 1))
+
+    def sizes_after(turns):
+        for turn in turns:
+            site.run("INSERT INTO t SELECT g, g FROM generate_series(?::int, ?::int) g", (turn * 500, turn * 500 + 499))
+            hub.do("gather", None, [1])
+            assert evict(site) == (500, 0)
+            hub.run("DELETE FROM t")
+            assert swept(hub, site) == [0, 0]
+        site.run("CHECKPOINT")
+        gc.collect()
+        files = [*tmp_path.glob("1/*.checkpoint"), *tmp_path.glob("1/*.wal")]
+        return tracemalloc.get_traced_memory()[0], sum(file.stat().st_size for file in files)
+
+    sizes_after(range(2))
+    tracemalloc.start()
+    try:
+        before, after = sizes_after(range(2, 6)), sizes_after(range(6, 22))
+    finally:
+        tracemalloc.stop()
+    assert after[0] - before[0] < 200_000 and 0 < after[1] < before[1] + 1000

@@ -1,0 +1,28 @@
+"""Eviction between durable nodes with real connections."""
+
+import pytest
+
+from waiting import eventually
+
+from ..real_nodes import nodes
+
+
+@pytest.mark.slow
+def test_a_site_evicts_across_restarts_and_without_a_quorum(tmp_path):
+    with nodes(tmp_path, (1, 1, 0), is_disk=True) as made:
+        for life in range(3):
+            with made.connect(2) as site:
+                site.execute(f"INSERT INTO x SELECT '{life}-' || g, g FROM generate_series(1, 10) g")
+                site.execute("SCATTER x TO 0")
+                if life == 2:
+                    made.crash(1)
+                    eventually(lambda: not made.node(2)._runtime.status.ready)
+                site.execute("EVICT x WHERE (v > 1) RECEIVED BY 0")
+            made.crash(2)
+            for node in {1, 2} - made.databases.keys():
+                made.start(node)
+            made.ready()
+        with made.connect(0) as hub, made.connect(2) as site:
+            assert hub.gather(["x"], [2]).total == hub.scatter(["x"], [2]).total == 0
+            assert [con.execute("SELECT count(*) FROM x").fetchone() for con in (hub, site)] == [(30,), (3,)]
+        assert len(made.databases[2].engine.tables["x"].distributed.items()) == 3
