@@ -34,7 +34,7 @@ def start(request, tmp_path, monkeypatch):
             con.autocommit, engine = True, con.session.engine
             engine.exchange.compile_filter = lambda store, text: FILTERS[text]
             host = network.start(node, engine, engine.redo._log.sync if node in durable else None)
-            host.run = con.execute
+            host.run, host.storage = con.execute, con.session._database.storage
             for statement in schema:
                 con.execute(statement)
         assert engine.tables["t"].is_on_disk == (request.param == "disk")
@@ -154,7 +154,7 @@ def test_an_open_transaction_keeps_its_rows_and_its_snapshot(start, locks):
     assert ids(site) == [1, 2]
 
 
-@pytest.mark.parametrize(("lock", "kept"), [("LOCK t", 4)])
+@pytest.mark.parametrize(("lock", "kept"), [("SELECT * FROM t WHERE id = 1 FOR UPDATE", 1), ("LOCK t", 4)])
 def test_locked_rows_stay(start, lock, kept):
     _, site = start(schema=(TABLE, "SET row_locks = wait"))
     collect(site, 1, 4)
@@ -294,7 +294,7 @@ def test_memory_and_checkpoints_stay_flat(start, monkeypatch, tmp_path):
             assert evict(site) == (500, 0)
             hub.run("DELETE FROM t")
             assert swept(hub, site) == [0, 0]
-        site.run("CHECKPOINT")
+        site.storage.write_checkpoint()
         gc.collect()
         files = [*tmp_path.glob("1/*.checkpoint"), *tmp_path.glob("1/*.wal")]
         return tracemalloc.get_traced_memory()[0], sum(file.stat().st_size for file in files)

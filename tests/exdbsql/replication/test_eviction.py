@@ -12,7 +12,10 @@ def test_a_site_evicts_across_restarts_and_without_a_quorum(tmp_path):
     with nodes(tmp_path, (1, 1, 0), is_disk=True) as made:
         for life in range(3):
             with made.connect(2) as site:
+                site.execute("BEGIN")
+                site.execute(f"INSERT INTO t VALUES ({life})")  # recovery replays such a commit from both logs
                 site.execute(f"INSERT INTO x SELECT '{life}-' || g, g FROM generate_series(1, 10) g")
+                site.execute("COMMIT")
                 site.execute("SCATTER x TO 0")
                 if life == 2:
                     made.crash(1)
