@@ -212,8 +212,10 @@ class ReplicatedStateMachine:
             case [str(kind), *arguments] if kind in logged_sequences.KINDS:
                 return self._apply_to_sequences(index, origin, kind, arguments)
             case [str(kind), str(text)] if kind in (text_ddl.STATEMENT, text_ddl.EXTENDED_STATEMENT):
+                self._before_ddl(index)
                 return with_room(partial(text_ddl.apply_statement, self._engine, index, kind, text))
             case [str(kind), bytes(token), *texts] if kind == text_ddl.TRANSACTION:
+                self._before_ddl(index)
                 return self._apply_commit(
                     index, origin, token, text_ddl.read_entry(self._engine, index, origin.node_id, texts)
                 )
@@ -226,9 +228,13 @@ class ReplicatedStateMachine:
             self.check_ranges()
         return outcome
 
-    def _apply_resolved(self, index: int, origin: Origin, token: bytes, ddl: bytes, rows: WriteSet) -> Error | None:
-        if self._storage is not None:  # a crash must not undo a REVOKE that has taken effect
+    def _before_ddl(self, index: int) -> None:
+        """A crash must not undo a REVOKE that has taken effect."""
+        if self._storage is not None:
             self._storage.save_commit_index(index)
+
+    def _apply_resolved(self, index: int, origin: Origin, token: bytes, ddl: bytes, rows: WriteSet) -> Error | None:
+        self._before_ddl(index)
         resolved = ResolvedDdl.from_bytes(ddl)
         if resolved.parts:
             parts = self._parts.take(resolved.rehearsal, sum(resolved.parts))
