@@ -167,7 +167,7 @@ def inventories_frame(operation: str, inventories: Mapping[str, Inventory]) -> F
 def inventories_from_wire(fields: Sequence[Any]) -> dict[str, Inventory]:
     """Inverse of `inventories_frame`. The field after the vectors is optional. Raises ProtocolError."""
     found = {table: Inventory(knowledge, None, {}) for table, knowledge in vectors_from_wire(fields[0]).items()}
-    for table, details in _pairs(fields[1] if len(fields) > 1 else []):
+    for table, details in _pairs(_optional_list(fields[1:])):
         ((form, absent),) = _pairs([details])
         if text(table) not in found:
             raise ProtocolError("an inventory has no version vector")
@@ -182,7 +182,12 @@ def filters_to_wire(filters: Mapping[str, str]) -> list[Any]:
 
 def filters_from_wire(fields: Sequence[Any]) -> dict[str, str]:
     """Inverse of `filters_to_wire`. Raises ProtocolError."""
-    return dict(map(_with_filter, _list(fields[0]))) if fields else {}
+    return dict(map(_with_filter, _optional_list(fields)))
+
+
+def _optional_list(fields: Sequence[Any]) -> Sequence[Any]:
+    """The list after the vectors of a frame. A node below feature level 3 may send the flag True in its place."""
+    return _list(fields[0]) if fields and fields[0] is not True else []
 
 
 def _with_filter(pair: object) -> tuple[str, str]:
