@@ -1,5 +1,6 @@
 """Runs the nodes of a folder through the installed `exdbsql` script, for the examples, benchmarks and tests."""
 
+import json
 import os
 import subprocess
 import sys
@@ -17,6 +18,21 @@ class LocalCluster(local_cluster.LocalCluster):
 
     def command(self, node: int) -> list[str]:
         return [EXDBSQL, "serve", "-c", str(self.folder / f"node{node}.toml")]
+
+
+class DeployedCluster(local_cluster.LocalCluster):
+    """A cluster with one folder for each node, as `exdbsql init --sites` writes it."""
+
+    @property
+    def node_folders(self) -> list[Path]:
+        return [self.folder / host for host in json.loads((self.folder / "deployment.json").read_bytes())["hosts"]]
+
+    @property
+    def nodes(self) -> range:
+        return range(len(self.node_folders))
+
+    def _file(self, node: int, suffix: str) -> Path:
+        return self.node_folders[node] / f"node.{suffix}"
 
 
 def init(

@@ -18,6 +18,7 @@ from exdbsql.shell.render.settings import FORMATS
 from exdbsql.shell.subcommands.backup import backup, restore, verify
 from exdbsql.shell.subcommands.dump import dump
 from exdbsql.shell.subcommands.exits import or_exit
+from exdbsql.shell.subcommands.init import init
 from exdbsql.shell.subcommands.status import status
 
 
@@ -38,65 +39,6 @@ class _OrderedCommand(click.Command):
         _, _, given = self.make_parser(ctx).parse_args(list(args))
         ctx.meta["order"] = tuple(option.name for option in given if option.name in ("commands", "files"))
         return super().parse_args(ctx, args)
-
-
-@main.command()
-@click.argument("folder", metavar="DIR", type=click.Path(file_okay=False, path_type=Path))
-@click.option("--hosts", metavar="A,B,C", help="Write a durable cluster with TLS and passwords, one folder per host.")
-@click.option("--nodes", default=3, show_default=True, help="Number of nodes on this machine.")
-@click.option("--sql-port", default=5500, show_default=True, help="SQL port. Without --hosts, node i adds i.")
-@click.option("--cluster-port", default=5600, show_default=True, help="Cluster port. Without --hosts, node i adds i.")
-@click.option("--http-port", type=int, help="Port for the status page and metrics. Without --hosts, node i adds i.")
-@click.option("--name", default="exdb", show_default=True, help="Name of the database.")
-@click.option("--disk", is_flag=True, help="Store commits on disk. --hosts always does.")
-def init(
-    folder: Path,
-    hosts: str | None,
-    nodes: int,
-    sql_port: int,
-    cluster_port: int,
-    http_port: int | None,
-    name: str,
-    disk: bool,
-) -> None:
-    """Write the configurations and secrets of a cluster into DIR."""
-    if hosts is not None:
-        if click.get_current_context().get_parameter_source("nodes") is not click.core.ParameterSource.DEFAULT:
-            raise click.UsageError("--hosts and --nodes cannot be combined")
-        _init_hosts(folder, hosts.split(","), name, sql_port, cluster_port, http_port)
-        return
-    from exdbsql.daemon.initialize import InitPlan, write_cluster
-
-    plan = InitPlan(nodes, sql_port, cluster_port, name, http_port=http_port, is_disk=disk)
-    written = or_exit(lambda: write_cluster(folder, plan))
-    for path in written:
-        click.echo(f"wrote {path}")
-    click.echo(f"Start each node in a terminal of its own:  exdbsql serve -c {shlex.quote(str(written[0]))}")
-    click.echo(f"Then open a shell on any of them:          exdbsql shell {plan.host}:{sql_port}")
-    click.echo(
-        f"Or connect with psql:                      psql -h {plan.host} -p {sql_port} -U exdb {shlex.quote(name)}"
-    )
-    if http_port is not None:
-        click.echo(f"The status page of node 0 is at:           http://{plan.host}:{http_port}/")
-
-
-def _init_hosts(
-    folder: Path, hosts: list[str], name: str, sql_port: int, cluster_port: int, http_port: int | None
-) -> None:
-    from urllib.parse import quote
-
-    from exdbsql.common.address import Address
-    from exdbsql.daemon.deployment import write_deployment
-
-    written = or_exit(lambda: write_deployment(folder, hosts, name, sql_port, cluster_port, http_port))
-    for path in written:
-        click.echo(f"wrote {path}")
-    options = f"sslmode=verify-full&sslrootcert={quote(str(folder / 'ca.crt'))}"
-    click.echo("Copy each folder to its host, and run in it:  exdbsql serve -c node.toml")
-    click.echo(f"Then connect:  exdbsql shell 'exdb://exdb@{Address(written[0].name, sql_port)}/?{options}'")
-    if http_port is not None:
-        click.echo(f"Status page:   https://{Address(written[0].name, http_port)}/")
-    click.echo(f"The password is in {folder / 'admin.password'}. Keep {folder} private: exdbsql certs needs it.")
 
 
 @main.command()
@@ -292,6 +234,7 @@ def _peer_credentials(path: Path) -> dict[str, Any]:
     return {"ssl_params": (params.nwparams or {}).get("ssl_params"), "secret": params.secret}
 
 
+main.add_command(init)
 main.add_command(status)
 main.add_command(backup)
 main.add_command(restore)

@@ -1,7 +1,10 @@
-"""``exdbsql init --hosts`` and ``exdbsql certs``: the files of a cluster on several machines.
+"""``exdbsql init --hosts``, ``init --sites`` and ``exdbsql certs``: the files of a cluster on several machines.
 
 A deployment folder has one subfolder for each host. Its top level holds the authority's key and everything else that
 is needed to add a host later. docs/deployment.md lists the files.
+
+A configuration lists only the voters and the node itself. The hub therefore starts without its sites, and each site
+joins at its first start, whether it was written with the hub or later.
 """
 
 import ipaddress
@@ -20,12 +23,15 @@ from exdbsql.common.address import Address
 from exdbsql.daemon.certificates import Authority, expiry_of, new_key
 from exdbsql.daemon.generated_files import create_files, replace_file
 from exdbsql.daemon.initialize import InitPlan
+from exdbsql.daemon.ports import LOOPBACK
+from exdbsql.daemon.site_schedules import SAMPLE_SCHEMA, hub_schedules, read_schedules, sample_schedules
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import InterfaceError
 
 CERTIFICATE_DAYS: Final = 365
 
 _MANIFEST: Final = "deployment.json"
+_SCHEDULES: Final = "site-schedules.toml"
 _SHARED: Final = ("schema.sql", "ca.crt", "cluster.secret", "admin.password")
 _LABEL: Final = r"[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9_])?"
 _HOST_NAME: Final = re.compile(rf"(?:{_LABEL}\.)*(?!\d+$){_LABEL}")
@@ -41,11 +47,11 @@ name = {name}
 schema = "schema.sql"
 is_disk = true
 state_dir = "state"
-memory = "100%"  # this node's share of the machine's or container's memory, or a size such as "2GB"
+memory = "{memory}%"  # this node's share of the machine's or container's memory, or a size such as "2GB"
 
 [sql]
 listen = "{sql_listen}"
-auth = "password"
+auth = "{auth}"
 admin_password_file = "admin.password"  # the initial password of the superuser exdb
 ssl_cert_file = "node.crt"
 ssl_key_file = "node.key"
@@ -55,7 +61,7 @@ require_ssl = true
 nodeId = {node_id}  # this node's index in the list
 listen = "{cluster_listen}"  # the bind address; peers dial the address in the list
 secret_file = "cluster.secret"
-nodes = [
+{hub_only}nodes = [
 {members}
 ]
 
@@ -66,6 +72,8 @@ ca_file = "ca.crt"
 check_hostname = true
 """
 
+_HUB_ONLY: Final = "hub_only = true  # this site dials the voters, and needs no link to other sites\n"
+
 _HTTP: Final = """
 [http]  # the status page, /metrics, /health and /ready, with the logins and the certificate of [sql]
 listen = "{listen}"
@@ -74,7 +82,12 @@ allowed_hosts = {names}  # the host names that clients may use in URLs
 
 
 class _Manifest(BaseModel):
-    """The position of a host in `hosts` is its node id."""
+    """The position of a host in `hosts` is its node id.
+
+    Attributes:
+        sites: the hosts of rank 0.
+        is_local: all nodes run on loopback. A host is then only the name of a folder, and node i adds i to each port.
+    """
 
     name: str
     sql_port: int
@@ -82,14 +95,40 @@ class _Manifest(BaseModel):
     http_port: int | None = None
     hosts: list[str] = []
     alt_names: dict[str, list[str]] = {}
+    sites: list[str] = []
+    is_local: bool = False
 
-    def add(self, text: str) -> str:
+    @property
+    def voters(self) -> list[int]:
+        return [node_id for node_id, host in enumerate(self.hosts) if host not in self.sites]
+
+    def address(self, host: str, port: int) -> Address:
+        return Address(LOOPBACK, port + self.hosts.index(host)) if self.is_local else Address(host, port)
+
+    def listen(self, host: str, port: int) -> Address:
+        # A machine often resolves its own name to a loopback address, so a name is not used for binding.
+        address = self.address(host, port)
+        is_name = address.host != "localhost" and _HOST_NAME.fullmatch(address.host)
+        return Address("0.0.0.0", port) if is_name else address
+
+    def names(self, host: str) -> list[str]:
+        own = [LOOPBACK, "localhost"] if self.is_local else [host]
+        return [*own, *self.alt_names.get(host, ())]
+
+    @property
+    def nodes_per_machine(self) -> int:
+        return len(self.hosts) if self.is_local else 1
+
+    def add(self, text: str, is_site: bool = False) -> str:
         host = _checked_host(text)
         if host in self.hosts:
             raise _invalid(f"host {host} is already in the cluster")
         if len(self.hosts) >= MAX_MEMBERS:
             raise _invalid(f"a cluster has at most {MAX_MEMBERS} nodes")
         self.hosts.append(host)
+        if is_site:
+            self.sites.append(host)
+        InitPlan(self.nodes_per_machine, self.sql_port, self.cluster_port, self.name, http_port=self.http_port).check()
         return host
 
     def set_alt_names(self, host: str, names: Sequence[str]) -> None:
@@ -101,24 +140,43 @@ class _Manifest(BaseModel):
 
 
 def write_deployment(
-    folder: Path, hosts: Sequence[str], name: str, sql_port: int, cluster_port: int, http_port: int | None = None
+    folder: Path,
+    hosts: Sequence[str],
+    name: str,
+    sql_port: int,
+    cluster_port: int,
+    http_port: int | None = None,
+    *,
+    sites: Sequence[str] = (),
+    schedules: Path | None = None,
+    is_local: bool = False,
 ) -> list[Path]:
-    """Write a new deployment and return the folders of the hosts.
+    """Write a new deployment and return the folders of the hosts and then of the sites.
+
+    Args:
+        schedules: a file with the schedules of each site. Without it, sites get sample tables and schedules.
+        is_local: run all nodes on loopback. `hosts` and `sites` then only name the folders.
 
     Raises:
         InterfaceError: an argument is invalid, or a file exists or cannot be written.
     """
-    InitPlan(1, sql_port, cluster_port, name, http_port=http_port).check()
-    manifest = _Manifest(name=name, sql_port=sql_port, cluster_port=cluster_port, http_port=http_port)
+    manifest = _Manifest(
+        name=name, sql_port=sql_port, cluster_port=cluster_port, http_port=http_port, is_local=is_local
+    )
     for host in hosts:
         manifest.add(host)
+    for host in sites:
+        manifest.add(host, is_site=True)
     authority = Authority.create()
     shared = {
-        "schema.sql": _SCHEMA,
+        "schema.sql": SAMPLE_SCHEMA if sites and schedules is None else _SCHEMA,
         "ca.crt": authority.certificate,
         "cluster.secret": secrets.token_hex(32) + "\n",
         "admin.password": secrets.token_hex(16) + "\n",
     }
+    if sites:
+        hub = manifest.voters
+        shared[_SCHEDULES] = sample_schedules(hub) if schedules is None else read_schedules(schedules, hub)
     files = {_MANIFEST: manifest.text(), "ca.key": authority.key, **shared}
     for host in manifest.hosts:
         files |= _host_files(manifest, host, authority, shared, CERTIFICATE_DAYS)
@@ -131,15 +189,34 @@ def is_deployment(folder: Path) -> bool:
     return (folder / _MANIFEST).exists()
 
 
-def add_host(folder: Path, host: str, alt_names: Sequence[str], days: int = CERTIFICATE_DAYS) -> Path:
+def sql_addresses(folder: Path) -> dict[Path, Address]:
+    """The folder and the SQL address of each node, in the order of their ids."""
+    manifest, _ = _open(folder)
+    return {folder / host: manifest.address(host, manifest.sql_port) for host in manifest.hosts}
+
+
+def add_host(
+    folder: Path,
+    host: str,
+    alt_names: Sequence[str],
+    days: int = CERTIFICATE_DAYS,
+    *,
+    is_site: bool = False,
+    schedules: Path | None = None,
+) -> Path:
     """Write and return the folder of a new node, which gets the next id.
 
+    A site gets the schedules in the file `schedules`, or else those of the deployment.
     Raises InterfaceError or OSError. The manifest changes last, so a failed call can be repeated.
     """
     manifest, authority = _open(folder)
-    host = manifest.add(host)
+    host = manifest.add(host, is_site)
     manifest.set_alt_names(host, alt_names)
     shared = {name: _read(folder / name) for name in _SHARED}
+    if is_site:
+        if schedules is None and not (folder / _SCHEDULES).exists():
+            raise _invalid(f"{folder / _SCHEDULES} does not exist", "Give the site's schedules with --schedules.")
+        shared[_SCHEDULES] = read_schedules(schedules or folder / _SCHEDULES, manifest.voters)
     files = _host_files(manifest, host, authority, shared, days)
     config = f"{host}/node.toml"
     if (folder / config).is_file() and _read(folder / config).partition("\n")[0] == files[config].partition("\n")[0]:
@@ -178,29 +255,47 @@ def renew(folder: Path, host: str | None, alt_names: Sequence[str], days: int) -
 def _host_files(
     manifest: _Manifest, host: str, authority: Authority, shared: Mapping[str, str], days: int
 ) -> dict[str, str]:
-    # A machine often resolves its own name to a loopback address, so a name is not used for binding.
-    bind = host if host == "localhost" or not _HOST_NAME.fullmatch(host) else "0.0.0.0"
+    config = _config_text(manifest, host)
+    if manifest.sites:
+        schedules = shared[_SCHEDULES] if host in manifest.sites else hub_schedules(manifest.voters)
+        config += schedules and f"\n{schedules}"
+    key = new_key()
+    files = {"node.toml": config, "node.key": key, "node.crt": _issue(manifest, host, authority, key, days)}
+    files |= {name: shared[name] for name in _SHARED}
+    return {f"{host}/{name}": text for name, text in files.items()}
+
+
+def _config_text(manifest: _Manifest, host: str) -> str:
     http = ""
     if manifest.http_port is not None:
-        names = [name for name in (host, *manifest.alt_names.get(host, ())) if _HOST_NAME.fullmatch(name)]
-        http = _HTTP.format(listen=Address(bind, manifest.http_port), names=json.dumps(names))
-    config = _CONFIG.format(
+        names = [name for name in manifest.names(host) if _HOST_NAME.fullmatch(name)]
+        http = _HTTP.format(listen=manifest.listen(host, manifest.http_port), names=json.dumps(names))
+    node_id = manifest.hosts.index(host)
+    listed = manifest.hosts[: max([node_id, *manifest.voters]) + 1]
+    return _CONFIG.format(
         http=http,
-        node_id=manifest.hosts.index(host),
+        node_id=node_id,
         host=host,
         name=json.dumps(manifest.name, ensure_ascii=False),
-        sql_listen=Address(bind, manifest.sql_port),
-        cluster_listen=Address(bind, manifest.cluster_port),
-        members="\n".join(f'    {{ addr = "{Address(other, manifest.cluster_port)}" }},' for other in manifest.hosts),
+        memory=100 // manifest.nodes_per_machine,
+        auth="auto" if manifest.is_local else "password",
+        sql_listen=manifest.listen(host, manifest.sql_port),
+        cluster_listen=manifest.listen(host, manifest.cluster_port),
+        hub_only=_HUB_ONLY if host in manifest.sites else "",
+        members="\n".join(_member_line(manifest, member, host) for member in listed),
     )
-    key = new_key()
-    files = {"node.toml": config, "node.key": key, "node.crt": _issue(manifest, host, authority, key, days), **shared}
-    return {f"{host}/{name}": text for name, text in files.items()}
+
+
+def _member_line(manifest: _Manifest, member: str, own_host: str) -> str:
+    address = manifest.address(member, manifest.cluster_port)
+    if member not in manifest.sites:
+        return f'    {{ addr = "{address}" }},'
+    return f'    {{ addr = "{address if member == own_host else ""}", qrank = 0 }},  # {member}'
 
 
 def _issue(manifest: _Manifest, host: str, authority: Authority, key: str, days: int) -> str:
     try:
-        return authority.issue([host, *manifest.alt_names.get(host, ())], key, days)
+        return authority.issue(manifest.names(host), key, days)
     except ValueError as error:
         hint = f"Check ca.crt, ca.key and {host}/node.key."
         raise _invalid(f"cannot issue a certificate for {host}: {error}", hint) from None
@@ -219,7 +314,8 @@ def _read(path: Path) -> str:
     try:
         return path.read_text(encoding="utf-8")
     except FileNotFoundError:
-        raise _invalid(f"{path} does not exist", "Give the folder that `exdbsql init --hosts` wrote.") from None
+        hint = "Give the folder that `exdbsql init --hosts` or `--sites` wrote."
+        raise _invalid(f"{path} does not exist", hint) from None
     except UnicodeError:
         raise _invalid(f"{path} is not UTF-8 text") from None
 

@@ -36,6 +36,19 @@ def test_three_processes_of_the_embedded_cluster(tmp_path: Path) -> None:
         assert f"node {node_id}: counter 30, greetings [(0, 10), (1, 10), (2, 10)]" in output
 
 
+@pytest.mark.slow
+def test_the_hub_and_its_sites() -> None:
+    done = subprocess.run(
+        [sys.executable, ROOT / "examples" / "hub_and_sites.py"], capture_output=True, text=True, check=False
+    )
+    assert (done.returncode, done.stderr) == (0, "")
+    assert done.stdout.splitlines() == [
+        "Prices: north has [(1, 250)] and south has [(2, 270)]",
+        "The hub is down. After a crash, north has 1000 readings.",
+        "The hub is back and has 1000 readings. North has evicted them.",
+    ]
+
+
 def test_the_sample_data_is_what_its_program_makes(tmp_path: Path) -> None:
     folder = ROOT / "examples" / "sensors"
     program = (
