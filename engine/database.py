@@ -17,7 +17,6 @@ from exdbsql.engine.mvcc.gc_tuning import BULK
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.replication.distributed import Exchange
-from exdbsql.engine.replication.filter_cache import FilterCache
 from exdbsql.engine.replication.snapshot_import import SnapshotImport
 from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.certification import certify, proven_changes, resolve
@@ -67,7 +66,6 @@ class Database(EngineState):
     ) -> None:
         super().__init__(dictionary, node_id, memory_limit, debug, settings)
         self.exchange = Exchange(self)
-        self.exchange.compile_filter = FilterCache(self).compile
         self.expects_staged: Callable[[], bool] = bool
         """Whether the log has parts of a staged commit (R17), which may precede a commit that is prepared now."""
         adopt(self, dictionary)

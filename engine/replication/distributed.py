@@ -29,6 +29,7 @@ from exdbsql.engine.replication.clearances import Clearances
 from exdbsql.engine.replication.eviction import Counts, Eviction, LockFreeRows, Receipts
 from exdbsql.engine.replication.exchange_checks import check_constraints, reserve_replaced
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
+from exdbsql.engine.replication.filter_cache import FilterCache
 from exdbsql.engine.replication.installation import Installation
 from exdbsql.engine.replication.pieces import cost_of
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange, piece_from_wire
@@ -39,7 +40,7 @@ from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.base.shipment import Condition, Inventory, Phase, Progress, RowFilter, TableShipment
 from exdbsql.schema.base.steps import BLOCKED, BYTES_PER_ROW, Steps, run_steps
-from exdbsql.schema.errors import IntegrityError, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.errors import IntegrityError, OperationalError, ProgrammingError
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
 
 if TYPE_CHECKING:
@@ -63,14 +64,14 @@ class Exchange:
         staged: during recovery, the logged pieces of each operation that has no "shipped" record yet.
         has_logged_pieces: whether this log has had records of a large exchange since it was opened.
         pause: lets the caller's thread or fiber wait briefly, while another one runs steps.
-        compile_filter: compiles the text of a row filter for a table. The query layer sets it.
+        compile_filter: compiles the text of a row filter for a table, under the commit lock.
         lock_free_rows: locks those of some rows that no session has locked. The session layer sets it.
     """
 
     def __init__(self, database: "EngineState") -> None:
         self.staged: dict[str, PreparedExchange] = {}
         self.pause: Callable[[], None] = lambda: None
-        self.compile_filter: Callable[[TableStore, str], RowFilter] = _no_compiler
+        self.compile_filter: Callable[[TableStore, str], RowFilter] = FilterCache(database).compile
         self.lock_free_rows: LockFreeRows = lambda space, keys: nullcontext(keys)
         self.has_logged_pieces = False
         self._database = database
@@ -532,10 +533,6 @@ class Exchange:
         pending = self._pending.pop(operation, None)
         if pending is not None:
             release(pending.reserved_in, pending)
-
-
-def _no_compiler(store: TableStore, text: str) -> RowFilter:
-    raise NotSupportedError(f"an engine without a query layer cannot filter table {store.name} by {text}")
 
 
 def _check_tables(pending: PreparedExchange) -> None:
