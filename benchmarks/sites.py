@@ -37,6 +37,8 @@ CASES = {
 }
 CHANGED = 100
 COMMITS = 300
+SITE_BYTES = 24 << 20
+"""The `db_segment_size` of a site. It is small, so that the caches fill early."""
 PERIODS, ROUNDS = 5, 20
 """The collection is reported in periods, each of so many exchanges."""
 
@@ -50,7 +52,8 @@ class Node:
         exdbsql.init_runtime(cluster=True, is_disk=True)
         members = [exdbsql.ClusterNodeParams(f"127.0.0.1:{port}", int(port == ports[0])) for port in ports]
         params = exdbsql.ClusterParams(node_id, "TCP", members, hub_only=node_id > 0)
-        database = exdbsql.open_database("bench", exdbsql.load_dictionary(SCHEMA), params, True, state_dir=folder)
+        schema, size = exdbsql.load_dictionary(SCHEMA), SITE_BYTES if node_id else None
+        database = exdbsql.open_database("bench", schema, params, True, db_segment_size=size, state_dir=folder)
         threading.Thread(target=database.connect().listen, daemon=True).start()
         self._con, self._folder = database.connect(), folder
         self._con.autocommit = True
@@ -182,7 +185,8 @@ def main() -> None:
     with ExitStack() as stack:
         star = Star(options.sites, stack)
         report(
-            f"One voter and {options.sites} sites run on loopback, with tables on disk. Times are medians.",
+            f"One voter and {options.sites} sites run on loopback, with tables on disk. Times are medians.\n"
+            f"The `db_segment_size` of a site is {SITE_BYTES >> 20} MB.",
             idle_costs(star, options.idle_seconds),
             exchange_costs(star, options.history),
             steady_sizes(star, options.collected),
