@@ -72,7 +72,7 @@ def _signature(index: IndexDef, names: Mapping[str, str]) -> object:
         (
             part.expression and with_renamed_columns(part.expression, names),
             None if part.expression else names.get(part.name, part.name),
-            (part.descending, part.nulls_swapped, part.operator_class, part.class_sql),
+            (part.descending, part.nulls_swapped, part.operator_class, part.class_sql, part.ignores_padding),
         )
         for part in index.columns
     )

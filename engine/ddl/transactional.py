@@ -9,19 +9,20 @@ from exdbsql.engine.ddl.temporary import after_permanent_ddl, execute_temporary,
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.rebuilds import compiles_current_values
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.model.ddl_statements import DdlStatement, DropTable
+from exdbsql.schema.model.ddl_statements import CreateIndex, DdlStatement, DropTable
 
 
 def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
     """Apply a statement to the private catalog of a transaction, or to its temporary tables."""
     temporary, below = transaction.temporary, transaction.below
     if (own := for_temporary(statement, below)) is not None:
-        transaction.temporary = execute_temporary(transaction, temporary, own)
+        transaction.temporary = execute_temporary(transaction, temporary, _ignoring_padding(own))
         return
-    if database.before_ddl is not None:
-        database.before_ddl()
+    if database.before_ddl is None or database.before_ddl():
+        statement = _ignoring_padding(statement)
     catalog = private_catalog_of(database, transaction)
     by_table = dict(transaction.by_table)
     may_repeat = database.disk.is_open and not has_client_writes(transaction, catalog)
@@ -72,3 +73,9 @@ def drop_temporary(transaction: Transaction) -> None:
         statement = DropTable(tuple(transaction.temporary.tables), cascade=True)
         transaction.temporary = execute_temporary(transaction, transaction.temporary, statement)
     transaction.temporary = without_objects(transaction.temporary)
+
+
+def _ignoring_padding(statement: DdlStatement) -> DdlStatement:
+    if isinstance(statement, CreateIndex) and compiles_current_values():
+        return replace(statement, index=statement.index.with_padding(is_ignored=True))
+    return statement

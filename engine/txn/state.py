@@ -95,7 +95,7 @@ class EngineState:
         on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
         records_layouts: whether DDL maintains the dictionary's row layouts, which need feature level 3.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
-        before_ddl: called before each DDL statement on permanent objects.
+        before_ddl: called before each DDL statement on permanent objects. It tells whether level 3 is active.
     """
 
     # Every commit reads these attributes, and slots are faster than the dictionary that holds the others.
@@ -152,7 +152,7 @@ class EngineState:
         self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None
         self.records_layouts = True
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
-        self.before_ddl: Callable[[], None] | None = None
+        self.before_ddl: Callable[[], bool] | None = None
         self.failure: DiskError | None = None
         self._closed = False
         self.origin = node_id

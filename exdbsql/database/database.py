@@ -270,9 +270,11 @@ class Database:
         is_member = replication is None or replication.is_ready or replication.is_detached
         return is_member and not self.engine.commit_lock.locked()
 
-    def _prefer_newest_ddl(self) -> None:
-        if self.replication is not None:
-            self.replication.prefer_level(LEVEL_3_DDL)
+    def _prefer_newest_ddl(self) -> bool:
+        if self.replication is None:
+            return True
+        self.replication.prefer_level(LEVEL_3_DDL)
+        return bool(self.replication.node.feature_level >= LEVEL_3_DDL)
 
     def execute_ddl(self, ddl: DdlText) -> None:
         """Execute DDL in a separate transaction, on all nodes of a cluster.

@@ -357,6 +357,8 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
         name: replace(t, enforces_references=True) for name, t in dictionary.tables.items() if not t.enforces_references
     }
     indexes = [index for _, index in sorted(dictionary.indexes.items())]
+    if for_client:
+        indexes = [index.with_padding(is_ignored=False) for index in indexes]
     # Nor can they read the method of an index or an EXCLUDE constraint.
     simple = [replace(index.as_btree(), exclusion=None) for index in indexes] if for_client else indexes
     # Nor can they read the types that they get as text.

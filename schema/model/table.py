@@ -147,6 +147,7 @@ class IndexColumn:
         nulls_swapped: NULLs sort at the opposite end from the default.
         operator_class: the declared name, or None. A btree index keeps only the `PATTERN_CLASSES`, for the catalogs.
         class_sql: the class and its parameters as DDL; "" in a btree index.
+        ignores_padding: a bpchar value loses its trailing spaces in the key. Stored indexes may lack this flag.
     """
 
     name: str
@@ -155,6 +156,7 @@ class IndexColumn:
     nulls_swapped: bool = False
     operator_class: str | None = field(default=None, compare=False)
     class_sql: str = ""
+    ignores_padding: bool = False
 
 
 PATTERN_CLASSES: Final = ("text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops")
@@ -200,6 +202,14 @@ class IndexDef:
         """The name, columns and timing, by which SET CONSTRAINTS and ON CONFLICT know a constraint."""
         timing = self.exclusion or Exclusion(())
         return UniqueKey(self.name, self.column_names, timing.deferrable, timing.initially_deferred)
+
+    def with_padding(self, *, is_ignored: bool) -> "IndexDef":
+        """The same index with `ignores_padding` set or cleared. It matters only to a unique cast to bpchar."""
+        applies = is_ignored and self.unique
+        columns = (
+            replace(one, ignores_padding=applies and "bpchar" in (one.expression or "").lower()) for one in self.columns
+        )
+        return replace(self, columns=tuple(columns))
 
     def as_btree(self) -> "IndexDef":
         """The same index without its method, operator classes and options."""

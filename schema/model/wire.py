@@ -129,7 +129,13 @@ def index_to_wire(index: IndexDef) -> list[Any]:
     The method and the options follow unless it is a btree index without options. An EXCLUDE constraint adds its operators and timing.
     """
     columns = [
-        [c.name, c.descending, c.expression, c.nulls_swapped, *filter(None, [c.operator_class, c.class_sql])]
+        [
+            c.name,
+            c.descending,
+            c.expression,
+            c.nulls_swapped,
+            *filter(None, [c.operator_class, c.class_sql, c.ignores_padding]),
+        ]
         for c in index.columns
     ]
     rest: list[Any] = [list(index.include), index.nulls_not_distinct]
@@ -144,10 +150,7 @@ def index_from_wire(packed: Any) -> IndexDef:
     """The index that `index_to_wire` gave."""
     name, table, columns, unique, where, include, nulls_equal, *rest = packed
     method, options, *exclusion = rest or ("btree", ())
-    parts = tuple(
-        IndexColumn(_text(column), bool(descending), _or_none(text), bool(swapped), *map(_text, classes))
-        for column, descending, text, swapped, *classes in columns
-    )
+    parts = tuple(map(_index_column_from_wire, columns))
     included, given = tuple(map(_text, include)), tuple((_text(key), _text(value)) for key, value in options)
     return IndexDef(
         _text(name),
@@ -160,6 +163,15 @@ def index_from_wire(packed: Any) -> IndexDef:
         _text(method),
         given,
         Exclusion(tuple(map(_text, exclusion[0])), *map(bool, exclusion[1:3])) if exclusion else None,
+    )
+
+
+def _index_column_from_wire(packed: Any) -> IndexColumn:
+    column, descending, text, swapped, *rest = packed
+    classes = (_text(one) for one in rest if one is not True)
+    operator_class, class_sql = next(classes, None), next(classes, "")
+    return IndexColumn(
+        _text(column), bool(descending), _or_none(text), bool(swapped), operator_class, class_sql, True in rest
     )
 
 

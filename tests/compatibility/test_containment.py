@@ -83,7 +83,16 @@ def test_the_optional_fields_that_level_1_lacks():
     exclusions = {f"Create{name}.exclusions" for name in ("Table", "TableLike", "MaterializedView")}
     others = {"AlterView.column", "IndexDef.exclusion", "Join.using_alias", "TableFunction.columns"}
     storage = {"Table.storage", "StorageSetting.storage", "Table.on_conflict", "StorageSetting.on_conflict"}
-    assert unknown == {*storage, *locks, *routines, *waivers, *methods, *exclusions, *others}
+    assert unknown == {
+        *storage,
+        *locks,
+        *routines,
+        *waivers,
+        *methods,
+        *exclusions,
+        *others,
+        "IndexColumn.ignores_padding",
+    }
 
 
 def test_only_the_upgrade_guide_speaks_of_releases():

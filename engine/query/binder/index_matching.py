@@ -42,12 +42,12 @@ from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.engine.query.parser.lexical import find_literals
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.padding_keys import padded_definition
+from exdbsql.engine.query.semantics.padding_keys import padded_definition, unpadded_key
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 from exdbsql.schema.values import date_style
@@ -95,9 +95,7 @@ def _constant(context: StatementContext | None, rel: int, expr: Expr) -> Expr | 
 
 def bound_index(table: Table, index: IndexDef, dictionary: Dictionary) -> BoundIndex:
     """Bind the expressions of an index, which was checked when it was made."""
-    bound = [
-        None if c.expression is None else bind_stored(_bound, table, c.expression, dictionary) for c in index.columns
-    ]
+    bound = [_bound_part(table, part, dictionary) for part in index.columns]
     condition = None if index.where is None else bind_stored(_bound, table, index.where, dictionary)
     return BoundIndex(
         tuple(None if one is None else one[1] for one in bound),
@@ -105,6 +103,13 @@ def bound_index(table: Table, index: IndexDef, dictionary: Dictionary) -> BoundI
         (*(None if one is None else one[0] for one in bound), None if condition is None else condition[0]),
         index.unique and not (is_functional(table, index) or is_corrected(table, index, dictionary)),
     )
+
+
+def _bound_part(table: Table, part: IndexColumn, dictionary: Dictionary) -> tuple[StatementContext, Expr] | None:
+    if part.expression is None:
+        return None
+    context, expr = bind_stored(_bound, table, part.expression, dictionary)
+    return context, unpadded_key(expr) if part.ignores_padding else expr
 
 
 def _bound(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementContext, Expr]:

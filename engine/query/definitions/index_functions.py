@@ -22,6 +22,7 @@ from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.padding_keys import unpadded_key
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -105,7 +106,7 @@ def _part(
         expr = bound_expression(table, column.expression, dictionary, 1)
         may_be_nan = expr.known_type.is_float or expr.known_type.name == "numeric"
         part = KeyPart(True, may_be_nan, column.descending, column.nulls_swapped)
-        code = compiler.value(expr)
+        code = compiler.value(unpadded_key(expr) if column.ignores_padding else expr)
     if part.may_be_nan:
         code = f"{compiler.frame.module.bind('canonical', canonical)}({code})"
     return code, part

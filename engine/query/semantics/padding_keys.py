@@ -77,7 +77,12 @@ def padded_definition(context: StatementContext, expr: Expr, *, is_key: bool) ->
     if not context.mixes_padding:
         return expr
     expr = with_padding_keys(context, expr, ())
-    return without_padding(expr) if is_key and _is_mixed(expr.type) else expr
+    return unpadded_key(expr) if is_key else expr
+
+
+def unpadded_key(expr: Expr) -> Expr:
+    """The key of an index for an expression whose padding may vary."""
+    return without_padding(expr) if _is_mixed(expr.type) else expr
 
 
 def _is_mixed(kind: SqlType | None) -> bool:

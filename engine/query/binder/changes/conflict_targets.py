@@ -13,7 +13,7 @@ from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Column, Expr, conjuncts
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.padding_keys import padded_definition
+from exdbsql.engine.query.semantics.padding_keys import padded_definition, unpadded_key
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.stored_names import bare_name
@@ -75,7 +75,7 @@ def _inferred(context: StatementContext, node: syntax.OnConflict, table: Table, 
     where = None if node.index_where is None else _as_in_an_index(context, binder.condition, node.index_where)
     conditions = () if where is None else tuple(conjuncts(where))
     columns = {expr.index for expr in bound if isinstance(expr, Column)}
-    expressions = [expr for expr in bound if not isinstance(expr, Column)]
+    expressions = [unpadded_key(expr) for expr in bound if not isinstance(expr, Column)]
     found = []
     if not expressions:
         found += [key for key in table.unique_keys if set(table.column_positions(key.columns)) == columns]
@@ -111,7 +111,9 @@ def _matches(
 ) -> bool:
     own = {table.column_index(part.name) for part in index.columns if part.expression is None}
     parts = [
-        (expr, context) for expr, context in zip(bound.parts, bound.contexts[:-1], strict=True) if expr is not None
+        (unpadded_key(expr), context)
+        for expr, context in zip(bound.parts, bound.contexts[:-1], strict=True)
+        if expr is not None
     ]
     if own != columns or bool(parts) is not bool(expressions):
         return False
