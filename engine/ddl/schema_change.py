@@ -8,7 +8,7 @@ violate a new index.
 from collections.abc import Callable, Iterator
 
 from exdbsql.engine.builds.builder import Builder
-from exdbsql.engine.ddl.column_ids import column_ids_after
+from exdbsql.engine.ddl.column_ids import with_column_ids
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
 from exdbsql.engine.ddl.layouts import layouts_after
 from exdbsql.engine.ddl.node_local_rows import carry_dots
@@ -58,7 +58,7 @@ def prepare_schema_change(
     sequences = {ids.get(one, one): position for one, position in resolved.sequences.items()}
     touched = sorted(changed | changes.keys())
     layouts = layouts_after(database.dictionary, made, resolved, touched) if database.records_layouts else NO_LAYOUTS
-    made = replace(made, layouts=layouts, column_ids=column_ids_after(database.dictionary, made, changes, touched))
+    made = with_column_ids(database.dictionary, replace(made, layouts=layouts), changes, touched)
     schema_change = SchemaChange(made, database.tables_by_id.copy(), touched, sequences=sequences, ids=ids)
     for table_id in touched:
         old, table = database.tables_by_id.get(table_id), made.table_by_id(table_id)

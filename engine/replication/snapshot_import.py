@@ -6,6 +6,7 @@ Missing LOCAL and DISTRIBUTED tables are created, and existing ones keep their r
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.ddl.column_ids import with_own_column_ids
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
@@ -124,7 +125,8 @@ class SnapshotImport:
         self.require_complete()
         database = self._database
         with database.commit_lock, halting(database):
-            adopt(database, self._dictionary, rows=lambda: self._publish_rows(committed))
+            dictionary = with_own_column_ids(database.dictionary, self._dictionary)
+            adopt(database, dictionary, rows=lambda: self._publish_rows(committed))
             database.state_replaced_at = database.head[0]
             database.sequences.replace(self._sequences, self._sequence_versions)
             database.sequences.ledgers = self._ledgers

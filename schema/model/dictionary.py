@@ -87,6 +87,7 @@ class Dictionary:
         extensions: the installed ones of all databases, by name.
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
+        shared_column_ids: like `column_ids`, but equal on all nodes. They cover the same DDL as `layouts`.
         shared_cache: one dict for a dictionary and all that derive from it. Its values must suit any of them.
     """
 
@@ -107,6 +108,9 @@ class Dictionary:
     extensions: PersistentMap[str, Extension] = field(default_factory=PersistentMap)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
+        default_factory=PersistentMap, compare=False, repr=False, kw_only=True
+    )
+    shared_column_ids: PersistentMap[int, Mapping[str, object]] = field(
         default_factory=PersistentMap, compare=False, repr=False, kw_only=True
     )
     shared_cache: dict[str, Any] = field(default_factory=dict, compare=False, repr=False, kw_only=True)
@@ -366,6 +370,7 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
     tables = [table for _, table in sorted(dictionary.tables.updated(unenforced).items())]
     known = [made for made in types if not (for_client and is_text_for_released_clients(made))]
     shown = list(map(table_for_released_clients, tables)) if for_client else tables
+    column_ids = [] if for_client else [[one, dict(ids)] for one, ids in sorted(dictionary.shared_column_ids.items())]
     return {
         **({"declared_types": list(map(type_to_wire, types))} if known != types else {}),
         **({"declared_tables": list(map(table_to_wire, tables))} if shown != tables else {}),
@@ -378,6 +383,7 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
         **({"databases": databases} if databases != {"": {}} else {}),
         **({"access": access_to_wire(dictionary.access)} if has_access else {}),
         **({} if for_client or dictionary.layouts.since is None else {"layouts": layouts_to_wire(dictionary.layouts)}),
+        **({"column_ids": column_ids} if column_ids else {}),
         "version": dictionary.version,
         "next_table_id": dictionary.next_table_id,
         "types": list(map(type_to_wire, known)),
@@ -408,6 +414,7 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
             tables=PersistentMap({table.name: table for table in tables}),
             indexes=PersistentMap({index.name: index for index in indexes}),
             layouts=layouts_from_wire(packed["layouts"]) if "layouts" in packed else NO_LAYOUTS,
+            shared_column_ids=PersistentMap({int(one): dict(ids) for one, ids in packed.get("column_ids", ())}),
             version=int(packed["version"]),
             next_table_id=int(packed["next_table_id"]),
             types=PersistentMap(types),

@@ -2,7 +2,10 @@
 
 import pytest
 
+from exdbsql.database.database import Database
+from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
 
 SETUP = """
 CREATE SCHEMA s; CREATE TYPE s.e AS ENUM ('x'); CREATE SEQUENCE s.q;
@@ -73,3 +76,28 @@ def test_both_sessions_rename(owner, connect, query):
     run(connect(), "ALTER TABLE s.two RENAME a TO z")
     run(owner, "COMMIT")
     assert query(owner, "TABLE w") == ROWS
+
+
+@pytest.mark.parametrize(
+    ("script", "has_ids", "is_kept"),
+    [
+        *((script, True, True) for script in KEEPING[:6]),
+        (DROPPING[1], True, False),
+        (SWAP, False, False),
+        ("ALTER TABLE s.one ADD z int", False, True),
+    ],
+)
+def test_ddl_that_arrives_in_a_snapshot(script, has_ids, is_kept):
+    permanent, _, temporary = SETUP.partition("CREATE TEMP")
+    with Database("db", Engine(Dictionary())) as source, Database("db", Engine(Dictionary())) as target:
+        for database in (source, target):
+            database.engine.records_layouts = has_ids
+            run(database.connect(), f"{permanent} ALTER TABLE s.two DROP a, ADD a int DEFAULT 3")
+        con = target.connect()
+        run(con, f"CREATE TEMP {temporary}")
+        run(source.connect(), script)
+        target.engine.import_replicated(source.engine.export_replicated())
+        if is_kept:
+            assert con.execute("SELECT * FROM w").fetchall() == ROWS
+        else:
+            assert con.execute(LISTED).fetchall() == []
