@@ -20,6 +20,7 @@ from exdbsql.schema.model.references import (
 )
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.stored_calls import calls_in, implied_label
+from exdbsql.schema.types.type_names import user_array_element
 
 __all__ = ["ResolvingReader", "resolved_ddl"]
 
@@ -54,8 +55,15 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
 
 
 def _with_casts(text: str, names: Names) -> str | None:
-    """The text with explicit casts for ``pg_table_size('t')`` and ``mood('ok')``, or None if it has no such form."""
+    """The text with explicit casts for ``pg_table_size('t')`` and ``mood('ok')``, and ``mood[]`` for ``_mood``.
+
+    The result is None if it has no such form.
+    """
     edits = {(at, at): "::regclass" for at in implied_casts(text)}
+    for one in references_in(text):
+        if one.kind == "type" and user_array_element(one.parts, names.types) is not None:
+            element = ".".join(map(quote_name, (*one.parts[:-1], one.parts[-1][1:])))
+            edits[one.start, one.end] = one.spelled(f"{element}[]")
     for call in calls_in(text) if names.dictionary.types else ():
         is_type = call.arguments == 1 and names.type(call.parts) in names.dictionary.types
         if is_type and not (names.routines(call.parts) or resolver().is_built_in_function(call.parts[-1])):

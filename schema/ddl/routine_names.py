@@ -11,7 +11,13 @@ from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.routine_types import UNRESERVED_TYPES, user_type_text
 from exdbsql.schema.model.routines import Argument, Mode, RoutineName
 from exdbsql.schema.types.token_reader import TokenReader
-from exdbsql.schema.types.type_names import is_built_in, read_declared_type, read_folder_type, stored_type_sql
+from exdbsql.schema.types.type_names import (
+    is_built_in,
+    read_declared_type,
+    read_folder_type,
+    read_user_array,
+    stored_type_sql,
+)
 
 ROUTINE_KINDS: Final = ("function", "procedure", "routine", "aggregate")
 _SECOND_WORDS: Final = ("precision", "varying", "with", "without", "array", "default", "order")
@@ -113,6 +119,8 @@ def read_type_text(reader: TokenReader) -> str:
             return quote_name(last.value) + _read_brackets(reader)
         if length > 1 or is_built_in(last.value.removeprefix("_")) or reader.next_is("double", "precision"):
             return str(read_declared_type(reader).unconstrained)
+    if (array := read_user_array(reader)) is not None and array.element is not None:
+        return f"{user_type_text(array.element.name)}[]"
     written = reader.dotted_name("a type"), start, reader.previous_end()
     name = reader.type_name(*written) if isinstance(reader, ResolvingReader) else reader.object_name(*written)
     return user_type_text(name) + _read_brackets(reader)

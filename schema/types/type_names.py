@@ -141,7 +141,7 @@ def read_declared_type(reader: TokenReader, further: Mapping[str, SqlType] = _NO
     token = reader.peek()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
         raise reader.syntax_error(expected="a type")
-    found = read_folder_type(reader) or reader.user_type(is_built_in)
+    found = read_folder_type(reader) or reader.user_type(is_built_in) or read_user_array(reader)
     if found is None:
         if (folder := unreserved_folder((parts := _next_name(reader))[-1])) is not None:
             with reader.at(token):
@@ -150,11 +150,31 @@ def read_declared_type(reader: TokenReader, further: Mapping[str, SqlType] = _NO
         with reader.at(reader.peek() or token):
             name = reader.take()
             found = further.get(name.value) or read_plain_type(reader, name)
-    if not read_array_suffix(reader):
-        return found
+    return _array_type(reader, token, found) if read_array_suffix(reader) else found
+
+
+def _array_type(reader: TokenReader, token: Token, found: SqlType) -> SqlType:
     if isinstance(found, Domain):
         raise reader.not_supported("an array of a domain", at=token, hint="Use a domain over an array.")
     return array_of(found)
+
+
+def user_array_element(parts: Sequence[str], types: Mapping[str, SqlType]) -> SqlType | None:
+    """The user-defined type whose array has the name ``[schema.]_name``, unless another type has that name."""
+    *schema, name = parts[-2:]
+    if not name.startswith("_") or is_built_in(name[1:]) or names_folder_type(parts, types):
+        return None
+    return None if SEPARATOR.join((*schema, name)) in types else types.get(SEPARATOR.join((*schema, name[1:])))
+
+
+def read_user_array(reader: TokenReader) -> SqlType | None:
+    """Consume the name that ``pg_type`` has for the array of a user-defined type, if one comes next."""
+    parts, start = _next_name(reader), reader.offset
+    if (element := user_array_element(parts, reader.types)) is None:
+        return None
+    *_, name = (reader.take() for _ in range(2 * len(parts) - 1))
+    reader.replacements[start, name.end] = f" {quote_name(element.name)}[] "
+    return _array_type(reader, name, element)
 
 
 def _next_name(reader: TokenReader) -> tuple[str, ...]:
