@@ -3,6 +3,8 @@
 import pytest
 import released
 
+from waiting import eventually
+
 INSERT = "INSERT INTO c DEFAULT VALUES RETURNING id"
 
 
@@ -25,3 +27,17 @@ def test_sequences_during_a_rolling_upgrade(tmp_path):
             con.execute("SELECT setval('c_id_seq', 500)")
         assert [insert(node) for node in (2, 1)] == [501, 502]
         assert not any("unknown kind" in cluster.log(node, 1000) for node in range(3))
+
+
+@pytest.mark.slow
+def test_ranges_begin_when_the_last_node_is_upgraded(tmp_path):
+    def insert(node):
+        with cluster.connect_consistent(node) as con:
+            return con.execute(INSERT).fetchone()[0]
+
+    schema = "CREATE DISTRIBUTED TABLE c (id serial PRIMARY KEY);"
+    with released.running(tmp_path, schema, is_disk=True, upgraded=(1, 2)) as cluster:
+        assert [insert(node) for node in (1, 0, 2)] == [1, 33, 65]
+        cluster.upgrade(0)
+        eventually(lambda: insert(1) > 10**7 and insert(2) > 10**7, "the nodes have ranges")
+        assert sorted(insert(node) // 10**7 for node in range(3)) == [0, 1, 2]

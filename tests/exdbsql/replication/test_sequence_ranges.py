@@ -155,3 +155,18 @@ def test_a_restore_skips_the_ranges_that_were_granted_after_the_backup(made, tmp
         exdbsql.restore(tmp_path / "backup", tmp_path / str(node), schema, made.params(node), token="new")
     made.start(0)
     assert later + LARGEST_RANGE < insert(made, 0)[0] < 2**53
+
+
+def test_a_site_joins_a_hub_that_was_restored_without_it(made, tmp_path):
+    with made.connect(0) as con:
+        con.backup(tmp_path / "backup")
+    everywhere(made, 1, f"SELECT setval('t_id_seq', {10**15})")
+    (earlier,) = insert(made, 1)
+    run(made, 1, "ALTER CLUSTER DETACH")
+    made.crash(0)
+    shutil.rmtree(tmp_path / "0")
+    exdbsql.restore(tmp_path / "backup", tmp_path / "0", exdbsql.load_dictionary(SCHEMA), made.params(0), token="new")
+    made.start(0)
+    made.ready(0)
+    run(made, 1, "ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES")
+    assert insert(made, 1) == [earlier + LARGEST_RANGE]
