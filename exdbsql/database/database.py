@@ -31,7 +31,7 @@ from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.rehearsals import rehearse_commit
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.locks import new_reentrant_lock
-from exdbsql.schema.errors import IntegrityError, InterfaceError
+from exdbsql.schema.errors import CommitOutcomeUnknownError, IntegrityError, InterfaceError, NoQuorumError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import SearchPath
@@ -209,6 +209,11 @@ class Database:
                 steps = partial(self.replication.commit, transaction), partial(self._flush, sync)
                 commit = partial(self.broker.commit_locally, sent, *steps)
                 offload(partial(copy_context().run, commit))  # a fiber must not be suspended with the broker's lock
+            elif sent is not None and self.replication.is_ready and not transaction.has_writes:
+                try:
+                    self.replication.commit(transaction, sent)
+                except (NoQuorumError, CommitOutcomeUnknownError):  # the node was cut off during the commit
+                    self.broker.deliver(sent)
             else:
                 self.replication.commit(transaction, sent)
         except IntegrityError as error:

@@ -42,7 +42,7 @@ def test_with_tables_on_disk_and_spooled_recovery(monkeypatch: pytest.MonkeyPatc
 @pytest.mark.parametrize(
     ("broken", "first", "says"),
     [
-        ("prepared-before-it-is-synced", 33, "which it had said to be prepared"),
+        ("prepared-before-it-is-synced", 1, "which it had said to be prepared"),
         ("prepared-is-forgotten", 0, "which it had said to be prepared"),
         ("prepared-is-not-in-checkpoints", 13, "which it had said to be prepared"),
         ("prepared-is-left-alone", 9, "still set aside"),
@@ -51,7 +51,7 @@ def test_with_tables_on_disk_and_spooled_recovery(monkeypatch: pytest.MonkeyPatc
         ("own-part-is-dropped-at-once", 8, "only one part of the commits"),
         ("own-part-is-not-in-snapshots", 35, "only one part of the commits"),
         ("dots-of-a-former-life", 1, "it names another change"),
-        ("shipped-before-it-is-synced", 10, "has two dots"),
+        ("shipped-before-it-is-synced", 8, "has two dots"),
     ],
 )
 @pytest.mark.slow

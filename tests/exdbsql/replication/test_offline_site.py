@@ -1,6 +1,7 @@
 """A durable node of rank 0 works without its hub, also after a restart."""
 
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -88,6 +89,18 @@ def test_a_silent_hub_does_not_delay_a_notifying_commit(cluster, monkeypatch, ca
         run(con, f"BEGIN; INSERT INTO l VALUES ({number}); NOTIFY a, '{number}'; COMMIT")
     assert payloads(con, 4) == [*"1234"]
     assert caplog.text.count("other nodes miss notifications") == 1
+
+
+def test_a_notification_survives_the_loss_of_the_hub_during_its_commit(cluster, monkeypatch):
+    proposed, con = [], cluster.connect(SITE)
+    con.execute("LISTEN a")
+    monkeypatch.setattr(cluster.node(HUB)._runtime.replica, "_on_propose", lambda *message: proposed.append(message))
+    with ThreadPoolExecutor(1) as pool:
+        sending = pool.submit(con.execute, "NOTIFY a, 'cut'")
+        eventually(lambda: proposed)
+        cluster.crash(HUB)
+        sending.result(DEADLINE_S)
+    assert payloads(con, 1) == ["cut"]
 
 
 def test_notifications_after_a_restart(cluster):
