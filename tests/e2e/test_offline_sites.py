@@ -92,13 +92,12 @@ class Chain(DeployedCluster):
         return sum(reading[1] == site for reading in self.readings)
 
     def collect(self, connection, site, rows, size=16):
-        values = [(site, random.getrandbits(31), random.randbytes(size)) for _ in range(rows)]
-        insert = "INSERT INTO reading (site, value, raw) VALUES (%s, %s, %s) RETURNING id"
-        keys = [connection.execute(insert, row).fetchone()[0] for row in values]
+        values, raws = random.sample(range(2**31), rows), [random.randbytes(size) for _ in range(rows)]
+        insert = "INSERT INTO reading (site, value, raw) SELECT %s, * FROM unnest(%s, %s) RETURNING value::int, id"
+        keys = dict(connection.execute(insert, [site, values, raws]).fetchall())
         connection.commit()
-        self.readings += [
-            (key, *row[:2], hashlib.md5(row[2]).hexdigest()) for key, row in zip(keys, values, strict=True)
-        ]
+        for value, raw in zip(values, raws, strict=True):
+            self.readings.append((keys[value], site, value, hashlib.md5(raw).hexdigest()))
 
     @contextmanager
     def collecting(self, sites):
