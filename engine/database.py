@@ -310,11 +310,12 @@ class Database(EngineState):
                 costly.add(store, table.rows, table.keys)
         with self.commit_lock:
             outcome, changes = self._certify(position, origin_node, write_set, prepared)
+            time_us = None if prepared is None else prepared.time_us
             if costly is None or outcome is not None:
-                self.publish(changes, position)
+                self.publish(changes, position, time_us=time_us)
             else:
                 with costly:  # only now, because the old keys of an entry that aborts may be those of other rows
-                    self.publish(changes, position)
+                    self.publish(changes, position, time_us=time_us)
                     note_index_keys(self, position, write_set)
             if prepared is not None:
                 for store, _ in prepared.local_changes:  # An index may be newer than these rows.

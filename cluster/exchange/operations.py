@@ -182,13 +182,13 @@ def prepare_complete(
 
 def _check_complete(store: ExchangeStore, told: Mapping[str, Vector]) -> None:
     for table, vector in store.vectors(list(told)).items():
-        if changes_behind(vector, told[table]):
+        if _is_behind(vector, told[table]):
             raise ClusterError(
                 f"table {table} was altered while rows were shipped, so no node applied them", retryable=True
             )
 
 
-def changes_behind(vector: Vector, other: Vector) -> int:
-    """How many changes `other` covers that `vector` does not: at least as many as there are rows to ship."""
+def _is_behind(vector: Vector, other: Vector) -> bool:
+    """Whether `other` covers a change that `vector` does not."""
     vector, other = Knowledge.of(vector).bound, Knowledge.of(other).bound
-    return sum(max(0, counter - vector.get(origin, 0)) for origin, counter in other.items())
+    return any(counter > vector.get(origin, 0) for origin, counter in other.items())

@@ -5,7 +5,7 @@ from contextlib import closing
 from typing import Any
 
 from exdbsql.cluster.exchange import frames, tasks
-from exdbsql.cluster.exchange.operations import Operation, changes_behind, count_unknown
+from exdbsql.cluster.exchange.operations import Operation, count_unknown
 from exdbsql.cluster.state_machine import Vector
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.shipment import Phase, Progress, TableShipment
@@ -62,7 +62,7 @@ class Scatter(Operation):
         """Begin to send. A large shipment waits for all vectors, so that targets which lack the same can share it."""
         own = self._store.vectors(list(self._vectors))
         self._waiting[target] = {table: known.get(table, {}) for table in own}
-        if self._asked and sum(changes_behind(known.get(table, {}), own[table]) for table in own) > tasks.TURN_ROWS:
+        if self._asked and count_unknown(self._store, self._waiting[target], self._filters) > tasks.TURN_ROWS:
             return
         lacks = {
             node: {table: _common(vectors[table], own[table]) for table in own}

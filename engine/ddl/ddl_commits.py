@@ -106,7 +106,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         )
         _check_rows(database, schema_change, placed, transaction, transaction)
         database.check_rewrite(schema_change.dropped, schema_change.added, placed)
-        dots = new_dots(database.origin, placed)
+        dots = new_dots(database.origin, placed, database.clock_us())
         redo, version = database.redo, -1
         is_written, builds = redo is None, transaction.builds
         if redo is not None and builds is not None and builds.segment == redo.segment:
@@ -414,7 +414,7 @@ def publish_entry(
     for table in rows.tables:
         costly.add(database.tables_by_id[table.table_id], table.rows, table.keys)
     with costly:
-        database.publish(changes, position)
+        database.publish(changes, position, time_us=None if prepared is None else prepared.time_us)
         note_index_keys(database, position, rows)
 
 

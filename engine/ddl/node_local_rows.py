@@ -156,6 +156,7 @@ def carry_dots(old: TableStore, store: TableStore) -> None:
     for batch in old.distributed.batches_unknown_to({}):
         dots.record([(new_key(key), dot) for key, dot in batch] if new_key else batch)
     dots.knowledge, dots.floor = old.distributed.knowledge, dict(old.distributed.floor)
+    dots.conflicts = old.distributed.conflicts
     store.reserved = old.reserved  # prepared exchanges remain valid
 
 

@@ -8,7 +8,7 @@
     ["saved", table id, state]                                       a table on disk, in place of its rows
     ["saved dots", table id, state]                                  dots on disk, in place of "dots"
     ["dots", table id, [[key, origin, counter], ...]]                of DISTRIBUTED tables, any number
-    ["vector", table id, knowledge, floor]                           of DISTRIBUTED tables
+    ["vector", table id, knowledge, floor, conflicts...]             of DISTRIBUTED tables
     ["sequences", [[id, next value], ...]]
     ["row ids", last id]                                             with a DISTRIBUTED table without a primary key
     ["end", number of rows]
@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.table_reader import pinned_chunks, row_chunks, rows_per_chunk
+from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.disk.dots import DiskDots, open_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore, open_saved
 from exdbsql.engine.mvcc.row_ids import ships_row_ids
@@ -51,7 +52,7 @@ BYTES: Final = 1 << 20
 ALL: Final = frozenset(TableKind)
 OWN: Final = frozenset({TableKind.LOCAL, TableKind.DISTRIBUTED})
 
-_Numbered = tuple[TableStore, Iterable[tuple[int, Block]], Knowledge, dict[int, int]]
+_Numbered = tuple[TableStore, Iterable[tuple[int, Block]], Knowledge, dict[int, int], list[Any]]
 
 
 def image(
@@ -75,6 +76,7 @@ def image(
             () if saved is not None and dots.is_on_disk else dots.blocks_unknown_to({}),
             dots.knowledge,
             dict(dots.floor),
+            dots.conflicts.to_wire(),
         )
         for store in stores
         if (dots := store.distributed) is not None
@@ -116,12 +118,12 @@ def _chunks(
         for chunk, rows in _all_rows(transaction, stores, by_column):
             sent += rows
             yield chunk
-        for store, blocks, knowledge, floor in numbered:
+        for store, blocks, knowledge, floor, conflicts in numbered:
             table_id = store.definition.id
             keyed = ((key, origin, counter) for origin, block in blocks for counter, key in block.items())
             while some := list(islice(keyed, ROWS)):
                 yield pack(["dots", table_id, some])
-            yield pack(["vector", table_id, knowledge.to_wire(), list(floor.items())])
+            yield pack(["vector", table_id, knowledge.to_wire(), list(floor.items()), *conflicts])
         if sequences:
             yield pack(["sequences", sequences])
         yield pack(["end", sent])
@@ -209,10 +211,11 @@ def _load_dots(database: "Database", table_id: int, keyed: Any) -> None:
         dots.record([(key_from_wire(key), (origin, counter)) for key, origin, counter in keyed])
 
 
-def _load_vector(database: "Database", table_id: int, knowledge: Any, floor: Any) -> None:
+def _load_vector(database: "Database", table_id: int, knowledge: Any, floor: Any, *conflicts: Any) -> None:
     dots = database.tables_by_id[table_id].distributed
     assert dots is not None
     dots.knowledge, dots.floor = Knowledge.from_wire(knowledge), dict(floor)
+    dots.conflicts = ConflictLog(*conflicts)
 
 
 def _load_sequences(database: "Database", upcoming: Any) -> None:

@@ -12,6 +12,7 @@ from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.logged_parts import LoggedParts, Parts
 from exdbsql.engine.log.redo import SPILLED, take_in
+from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.mvcc.row_ids import ships_row_ids
 from exdbsql.engine.mvcc.storage import Writes
@@ -104,10 +105,11 @@ class Replay:
             return
         self._gathering.publish()
         self._publish(self._changes(changes), dots)
-        for table_id, knowledge, floor, gone in merges:
+        for table_id, knowledge, floor, gone, *conflicts in merges:
             keys = [key_from_wire(key) for key in gone]
             with self._database.commit_lock:  # the table may be moving
-                take_in(self._store(table_id).distributed, Knowledge.from_wire(knowledge), dict(floor), keys)
+                distributed = self._store(table_id).distributed
+                take_in(distributed, Knowledge.from_wire(knowledge), dict(floor), keys, ConflictLog(*conflicts))
 
     def _part(self, _: int, key: bytes, number: int, chunk: bytes) -> None:
         self._parts[key, number] = chunk

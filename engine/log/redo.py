@@ -32,6 +32,7 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
 from exdbsql.engine.log.wal import WriteAheadLog
+from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.version_vectors import Dot, DotRun, Dots, StoreDots
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -51,7 +52,7 @@ _UNSYNCED_PARTS: Final = 32
 
 LoggedChanges: TypeAlias = "Sequence[tuple[TableStore, Mapping[Key, Row | None]]]"
 Vector: TypeAlias = Mapping[int, int]
-Merge: TypeAlias = "tuple[TableStore, Knowledge, Vector, Sequence[Key]]"
+Merge: TypeAlias = "tuple[TableStore, Knowledge, Vector, Sequence[Key], ConflictLog]"
 """The arguments of `take_in` for a table."""
 
 
@@ -106,8 +107,8 @@ class Redo:
             self._write(["row", position, store.definition.id, key, row])
         elif kept or merges:
             more = [
-                [store.definition.id, knowledge.to_wire(), _pairs(floor), list(gone)]
-                for store, knowledge, floor, gone in merges
+                [store.definition.id, knowledge.to_wire(), _pairs(floor), list(gone), *conflicts.to_wire()]
+                for store, knowledge, floor, gone, conflicts in merges
             ]
             by_column = self._by_column and not (merges or any(keyed for _, keyed in dots))
             self._write(["rows", position, self.with_parts(kept, by_column), _dots(self._database, dots), more])
@@ -234,7 +235,9 @@ def _dots(database: LoggedDatabase, dots: Sequence[StoreDots]) -> list[Any]:
     ]
 
 
-def take_in(dots: Dots | None, knowledge: Knowledge, floor: Vector, gone: Sequence[Key]) -> None:
+def take_in(
+    dots: Dots | None, knowledge: Knowledge, floor: Vector, gone: Sequence[Key], conflicts: ConflictLog
+) -> None:
     """After an exchange has stored its rows, set the knowledge, raise the floor and drop the dots of `gone`."""
     if dots is not None:
         for origin, edges in knowledge.filled_since(dots.knowledge).edges.items():  # these may be tombstones
@@ -242,6 +245,7 @@ def take_in(dots: Dots | None, knowledge: Knowledge, floor: Vector, gone: Sequen
         dots.knowledge = knowledge
         dots.floor = merged(dots.floor, floor)
         dots.forget(gone)
+        dots.conflicts.extend(conflicts)
 
 
 def read(record: bytes) -> Any:

@@ -3,7 +3,7 @@
 Every row change gets a *dot*: (origin, counter). The origin has the node id in its lower 16 bits and the incarnation
 above, because a diskless node loses its rows when it restarts. A row carries the dot of its last change. A deleted row
 leaves a *tombstone*, a dot without a row. The *version vector* gives, for each origin, the counter up to which all
-changes are present.
+changes are present. Counters need not be consecutive (:mod:`exdbsql.schema.base.hybrid_clock`).
 
 A log per origin maps the current counters to their keys, in blocks (:mod:`.counter_ranges`). The changes that a vector
 does not cover are thus found and counted block by block. Readers share the blocks, and a writer copies a shared block
@@ -24,9 +24,11 @@ from itertools import islice
 from operator import itemgetter
 from typing import TYPE_CHECKING, ClassVar, Final, TypeAlias
 
+from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.counter_ranges import CounterRanges, split_at
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.hybrid_clock import next_counter
 from exdbsql.schema.base.knowledge import Knowledge, merged
 
 if TYPE_CHECKING:
@@ -84,17 +86,21 @@ class Dots:
 
     Attributes:
         vector: covers all dots. It is the version vector, unless `knowledge` is partial.
+        highest: the highest counter of `vector`.
+        conflicts: the conflicts that this node has resolved.
         get: returns the dot of a row or tombstone, or None.
         floor: tombstones that this vector covers may be gone.
         swept: no tombstone that this vector covers is left, so a sweep begins after it.
     """
 
-    __slots__ = ("_by_key", "_knowledge", "_logs", "_shared", "floor", "get", "swept", "vector")
+    __slots__ = ("_by_key", "_knowledge", "_logs", "_shared", "conflicts", "floor", "get", "highest", "swept", "vector")
 
     is_on_disk: ClassVar[bool] = False
 
     def __init__(self) -> None:
         self.vector: dict[int, int] = {}
+        self.highest = 0
+        self.conflicts = ConflictLog()
         self._knowledge = Knowledge()
         self._by_key: dict[Key, Dot] = {}
         self.get: Callable[[Key], Dot | None] = self._by_key.get
@@ -110,7 +116,12 @@ class Dots:
 
     @knowledge.setter
     def knowledge(self, knowledge: Knowledge) -> None:
-        self._knowledge, self.vector = knowledge, merged(self.vector, knowledge.bound)
+        self._advance(knowledge.bound)
+        self._knowledge = knowledge
+
+    def _advance(self, vector: Mapping[int, int]) -> None:
+        self.highest = max(self.highest, max(vector.values(), default=0))
+        self.vector = merged(self.vector, vector)
 
     def items(self) -> Collection[tuple[Key, Dot]]:
         """The keys and dots of all rows and tombstones."""
@@ -136,6 +147,7 @@ class Dots:
         for key, dot in made:
             self._assign_one(key, dot)
             if dot[1] > self.vector.get(dot[0], 0):
+                self.highest = max(self.highest, dot[1])
                 self.vector[dot[0]] = dot[1]
 
     def _record_many(self, made: KeyDots | DotRun) -> None:
@@ -146,7 +158,7 @@ class Dots:
             return
         dots = list(map(itemgetter(1), made))
         self.assign(list(map(itemgetter(0), made)), dots)
-        self.vector = merged(self.vector, dict(sorted(dots, key=_counter)))
+        self._advance(dict(sorted(dots, key=_counter)))
 
     def listed(self, made: KeyDots | DotRun) -> Iterator[tuple[Key, Dot]]:
         """Yield the keys and dots that `record` would record."""
@@ -282,14 +294,17 @@ class Dots:
         self.swept = merged(self.swept, known_to_all)
 
 
-def new_dots(origin: int, changes: "Iterable[tuple[TableStore, Mapping[Key, Row | None]]]") -> "list[StoreDots]":
-    """Dots for changes made here to DISTRIBUTED tables; ask before the changes are applied."""
+def new_dots(
+    origin: int, changes: "Iterable[tuple[TableStore, Mapping[Key, Row | None]]]", time_us: int
+) -> "list[StoreDots]":
+    """Dots for changes made here to DISTRIBUTED tables at this time; ask before the changes are applied."""
     made: list[StoreDots] = []
     for store, writes in changes:
         dots = store.distributed
         if dots is None:
             continue
-        counter = dots.vector.get(origin, 0)
+        uses_clock = store.definition.on_conflict.rule == "newest"
+        counter = next_counter(dots.vector.get(origin, 0), dots.highest, time_us if uses_clock else None) - 1
         if not isinstance(writes, dict):  # they have spilled
             made.append((store, DotRun(origin, counter + 1, writes)))
             continue

@@ -38,6 +38,10 @@ class Causality:
             return self.has_seen(other_dot, row if other_row is None else other_row)
         return not covers(self.knowledge.evicted, other_dot) and self.has_seen(other_dot, other_row)
 
+    def may_skip(self, dot: Dot) -> bool:
+        """Whether shipments to the node may omit a change, although it lacks that version of the row."""
+        return covers(self.knowledge.evicted, dot) or any(dot in dots for dots in self.knowledge.filtered.values())
+
     def matches(self, text: str, row: Row | None) -> bool:
         """Whether a row passes a filter. It does not if the filter fails for it, or reads a dropped column."""
         try:

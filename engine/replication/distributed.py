@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.log.redo import shipped_record, staged_record, take_in
+from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
@@ -156,7 +157,7 @@ class Exchange:
         Args:
             operation: its name.
             shipped: each source with its pieces, grouped by table.
-            keep: "source" or "target", the side that wins a conflict. With None, a conflict is an error.
+            keep: "source" or "target", the side that wins a conflict. With None, each table's policy decides.
 
         Returns:
             By source, how many rows and tombstones each table will take.
@@ -336,10 +337,10 @@ class Exchange:
         database = self._database
         live = pending.live()
         made = [(one.store, one.dots_for(database.origin)) for one in live]
-        merges = [(one.store, one.final_knowledge(), one.floor, one.vanished()) for one in live]
+        merges = [(one.store, one.final_knowledge(), one.floor, one.vanished(), one.conflicts) for one in live]
         database.publish(pending.changes(), database.head[1], made, merges)
-        for store, knowledge, floor, vanished in merges:
-            take_in(store.distributed, knowledge, floor, vanished)
+        for store, knowledge, floor, vanished, conflicts in merges:
+            take_in(store.distributed, knowledge, floor, vanished, conflicts)
 
     # Prepared operations of a durable database
 
@@ -422,9 +423,10 @@ class Exchange:
             self._drop(operation)
             pending = self.staged.pop(operation, None) or PreparedExchange()
             pending.source, pending.is_kept = source, True
-            for table_id, keys, rows, dots, gained, floor, _ in tables:
+            for table_id, keys, rows, dots, gained, floor, _, *conflicts in tables:
                 incoming = self._restore(pending, table_id, piece_from_wire(keys, rows, dots))
                 incoming.gained, incoming.floor = Knowledge.from_wire(gained), dict(floor)
+                incoming.conflicts = ConflictLog(*conflicts)
             for one in pending.live():
                 for store in (one.store, *(link.parent for link in database.links.outgoing.get(one.store, ()))):
                     pending.reservations_in(store)

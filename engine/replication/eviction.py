@@ -17,6 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol, TypeAlias
 
 from exdbsql.engine.log.redo import take_in
+from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, covers
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -164,8 +165,8 @@ def evict_keys(database: "EngineState", store: TableStore, gone: Mapping[Key, Do
         assert store.distributed is not None
         knowledge = store.distributed.knowledge | Knowledge(evicted=dict(sorted(gone.values())))
         changes: Changes = [(store, dict.fromkeys(with_rows))] if with_rows else []
-        database.publish(changes, database.head[1], (), [(store, knowledge, {}, list(gone))])
-        take_in(store.distributed, knowledge, {}, list(gone))
+        database.publish(changes, database.head[1], (), [(store, knowledge, {}, list(gone), ConflictLog())])
+        take_in(store.distributed, knowledge, {}, list(gone), ConflictLog())
 
 
 def altered_during(work: str, store: TableStore) -> ConflictError:

@@ -51,7 +51,7 @@ class Conflicts:
             if others
             else None,
             hint=f"Choose one side for all conflicting rows: ON CONFLICT KEEP SOURCE keeps what node {source} has, KEEP TARGET what node"
-            f" {self.node_id} has.",
+            f" {self.node_id} has. The table parameter on_conflict resolves conflicts automatically.",
             table=table,
             key=key,
             winner=source,

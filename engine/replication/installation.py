@@ -143,7 +143,7 @@ class Installation:
         database = self._database
         database.recent.note(self._version, self._pending.changes())
         for one in self._tables:
-            take_in(one.store.distributed, one.final_knowledge(), one.floor, ())
+            take_in(one.store.distributed, one.final_knowledge(), one.floor, (), one.conflicts)
             if one.store in self.garbage:
                 self.garbage[one.store].seal(one.writes, one.dots)
             if one.writes:

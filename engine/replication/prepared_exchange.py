@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.spilled_map import SpilledMap
+from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.table import TableStore
@@ -22,7 +23,8 @@ from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.rebuilds import RowChange, loses_key, moved_writes
 from exdbsql.engine.txn.write_set import key_from_wire, rows_by_key
-from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.base.hybrid_clock import FIRST_TIMESTAMP, next_counter
+from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 
@@ -46,6 +48,8 @@ class Incoming:
         dots: the dots of these keys, except for deletions that leave no tombstone.
         spilled: takes the place of `rows` and `dots`.
         settled: the number of dots that are SETTLED_HERE.
+        needs_timestamps: whether those dots become timestamps (resolution.py). A restart may forget it.
+        conflicts: the losing rows.
         size: the estimated bytes that the shipped rows take in memory.
     """
 
@@ -57,6 +61,8 @@ class Incoming:
     spilled: SpilledChanges | None = None
     settled: int = 0
     size: int = 0
+    needs_timestamps: bool = False
+    conflicts: ConflictLog = field(default_factory=ConflictLog)
 
     @property
     def writes(self) -> Mapping[Key, Row | None]:
@@ -130,9 +136,11 @@ class Incoming:
         return self.store.distributed.knowledge | self.gained
 
     def next_dot(self, origin: int) -> Dot:
-        """The first unused dot of `origin`."""
+        """The least new dot of `origin`. It does not read the clock, because a resolution is no newer change."""
         assert self.store.distributed is not None
-        return origin, max(self.store.distributed.vector.get(origin, 0), self.gained.bound.get(origin, 0)) + 1
+        seen = merged(self.store.distributed.vector, self.gained.bound)
+        earliest = FIRST_TIMESTAMP if self.needs_timestamps else None
+        return origin, next_counter(seen.get(origin, 0), max(seen.values(), default=0), earliest)
 
     def dots_for(self, origin: int) -> KeyDots:
         """All dots, with new ones of this node where it settled a conflict."""
@@ -146,14 +154,22 @@ class Incoming:
         table_id = self.store.definition.id
         vectors = [self.gained.to_wire(), list(self.floor.items())]
         if not with_rows:
-            return [table_id, [], [], [], *vectors, []]
+            return [table_id, [], [], [], *vectors, [], *self.conflicts.to_wire()]
         if self.spilled is not None:
-            in_memory = Incoming(self.store, self.gained, self.floor)
+            in_memory = Incoming(self.store, self.gained, self.floor, conflicts=self.conflicts)
             for piece in self.pieces():
                 in_memory.add(piece)
             return in_memory.to_wire()
         dots = [(key, *dot) for key, dot in self.dots.items()]
-        return [table_id, list(self.rows), list(self.rows.values()), dots, *vectors, self.vanished()]
+        return [
+            table_id,
+            list(self.rows),
+            list(self.rows.values()),
+            dots,
+            *vectors,
+            self.vanished(),
+            *self.conflicts.to_wire(),
+        ]
 
     def staged_pieces(self) -> Iterator[list[Any]]:
         """Encode the rows as pieces: table id, keys, rows, and dots, with None for a vanished key."""

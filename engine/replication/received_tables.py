@@ -113,7 +113,7 @@ class ReceivedTables:
             one.drain(len(one.rows))
         return sum(len(one.rows) if one.staged is None else one.staged.count() for one in self._tables.values())
 
-    def publish(self, changes: Changes, position: int) -> None:
+    def publish(self, changes: Changes, position: int, time_us: int | None) -> None:
         """Publish the rows and other changes as one version. The caller has the commit lock and adopts the dictionary."""
         database = self._database
         for store in database.tables.values():
@@ -128,7 +128,7 @@ class ReceivedTables:
             elif writes := _difference(store.rows_at(), received.rows):
                 changes.append((store, writes))
         self._tables, self._draining = {}, []
-        database.publish(changes, position)
+        database.publish(changes, position, time_us=time_us)
 
     def _table(self, table_id: int) -> _ReceivedTable:
         if table_id not in self._tables:

@@ -5,9 +5,8 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 1. If both rows or tombstones have the same dot, nothing changes.
 2. If S's version supersedes T's (causality.py), or T has neither row nor tombstone, T takes the incoming row.
 3. If T's version supersedes the incoming one, T keeps its row.
-4. Otherwise the changes conflict. The operation aborts unless the caller chose a side or both sides deleted the row. At
-   commit, the chosen row gets a new dot from T that dominates both, so later exchanges propagate it. Two nodes that
-   resolve a conflict differently then conflict with each other. Reusing an old dot would let them diverge silently.
+4. Otherwise the changes are concurrent. The operation aborts unless resolution.py chooses a winner. A new dot for the
+   winner is numbered at the commit. T's row also needs one if S might never be sent it again.
 5. T's knowledge gains the dots that S holds, under the shipment's row filter if it has one.
 6. Under a filter, a tombstone or an excluded row affects only a row of T that passes the filter. An excluded row that
    supersedes it removes it without a tombstone.
@@ -20,7 +19,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from itertools import chain, repeat
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.table import TableStore
@@ -31,6 +30,7 @@ from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
+from exdbsql.engine.replication.resolution import KEEP_SOURCE, Resolver, Version
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
 from exdbsql.schema.base.dot_set import DotSet
@@ -50,9 +50,6 @@ from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
-
-KEEP_SOURCE: Final = "source"
-KEEP_TARGET: Final = "target"
 
 
 class Exchanges(Protocol):
@@ -85,6 +82,8 @@ class RowMerge:
         self._dots = dots
         self._source = source
         self._keep = keep
+        self._resolver = Resolver(incoming.store.definition, keep)
+        self._has_level_3 = database.sends_keys or not database.in_cluster
         self._conflicts = conflicts
         self._compile = partial(exchanges.compile_filter, incoming.store)
         self._theirs = Causality(source, Knowledge(), self._compile)
@@ -177,9 +176,10 @@ class RowMerge:
                 continue
             if change[1] is not EXCLUDED:
                 remaining.append(change)
-            elif self._theirs.supersedes(dot, None, mine, row) or (
-                self._keep == KEEP_SOURCE and mine != SETTLED_HERE and not ours.supersedes(mine, row, dot, None)
-            ):
+            elif self._theirs.supersedes(dot, None, mine, row):
+                left[key] = mine
+            elif self._keep == KEEP_SOURCE and mine != SETTLED_HERE and not ours.supersedes(mine, row, dot, None):
+                self._log_conflict(Version(row, mine), Version(None, dot))
                 left[key] = mine
         self._remove(left)
         return remaining
@@ -254,7 +254,7 @@ class RowMerge:
                 self._count += 1
             elif dot in ours.knowledge.received or ours.supersedes(mine, own_row, dot, row):
                 continue
-            elif not self._settle(key, row, mine, taken):
+            elif not self._settle(key, Version(row, dot), mine, taken):
                 self._conflicts.add(self._store, key, self._source, mine, dot)
         if self._filter is None:
             self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
@@ -264,20 +264,39 @@ class RowMerge:
         incoming.add(piece)
         return piece.keys
 
-    def _settle(self, key: Key, row: Row | None, mine: Dot, taken: list[tuple[Key, Row | None, Dot]]) -> bool:
+    def _settle(self, key: Key, theirs: Version, mine: Dot, taken: list[tuple[Key, Row | None, Dot]]) -> bool:
         """Add the resolution of a conflict to `taken`, or return False if the user has to choose a side."""
         incoming = self._incoming
-        kept = self._own_row(key)
-        if self._keep is None and not (kept is None and row is None):
+        resolution = self._resolver.resolve(self._own_version(key, mine), theirs)
+        if resolution is None:
             return False
-        if self._keep == KEEP_SOURCE and not is_identical(kept, row):
-            kept = row
-            self._count += 1
-        elif row is None and kept is not None:  # the size of the shipment does not tell of this row
-            incoming.size += cost_of([kept]) * BYTES_PER_ROW
-        incoming.settled += mine != SETTLED_HERE
-        taken.append((key, kept, SETTLED_HERE))
+        winner, loser, keeps_dot = resolution
+        if loser is None:
+            incoming.needs_timestamps = self._has_level_3
+        else:
+            self._log_conflict(loser, winner)
+            self._count += winner is theirs
+        if not keeps_dot or mine == SETTLED_HERE or (winner is not theirs and self._theirs.may_skip(mine)):
+            if theirs.row is None and winner.row is not None:  # the size of the shipment does not tell of this row
+                incoming.size += cost_of([winner.row]) * BYTES_PER_ROW
+            incoming.settled += mine != SETTLED_HERE
+            taken.append((key, winner.row, SETTLED_HERE))
+        elif winner is theirs:
+            taken.append((key, *theirs))
         return True
+
+    def _own_version(self, key: Key, dot: Dot) -> Version:
+        """The winner against an earlier source has no dot yet. It competes with its former one, or as a new change."""
+        row = self._own_row(key)
+        if dot != SETTLED_HERE:
+            return Version(row, dot)
+        former = self._dots.get(key) if is_identical(row, self._store.newest(key)) else None
+        highest = max(self._dots.highest, *self._earlier.bound.values())
+        return Version(row, former or (self._database.origin, highest + 1))
+
+    def _log_conflict(self, loser: Version, winner: Version) -> None:
+        if self._has_level_3:
+            self._incoming.conflicts.add(self._resolver.describe(loser, winner, self._database.clock_us()))
 
     def _remove_absent(self, present: ScratchMap) -> Steps[None]:
         """Delete the rows that the source has seen and that its complete shipment lacks."""

@@ -18,6 +18,7 @@ from exdbsql.engine.txn.reads import Reads
 from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment
+from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.dictionary import Dictionary
 
 COMPLETE_ORIGIN: Final = -1
@@ -26,9 +27,12 @@ COMPLETE_ORIGIN: Final = -1
 def form_of(store: TableStore, dictionary: Dictionary) -> str:
     """A text that is equal on two nodes if they have the same table after the same ALTER statements.
 
-    The layout distinguishes a column from a dropped one with the same name and type.
+    The layout distinguishes a column from a dropped one with the same name and type. Both nodes must also resolve
+    conflicts alike.
     """
     form, layout = f"{store.definition.id} {store.shape}", dictionary.layouts.tables.get(store.definition.id)
+    if (policy := store.definition.on_conflict) != NO_POLICY:
+        form += f" {policy.rule} {policy.column and store.definition.column_index(policy.column)}"
     return form if layout is None or len(layout.revisions) == 1 else f"{form} {layout.revisions[-1]}"
 
 

@@ -67,6 +67,7 @@ class PreparedCommit:
         definitions: its DDL, or None.
         costly: the keys that it has computed for costly indexes, or None.
         packed: the result of `to_bytes`, for `is_in`.
+        time_us: the logged time for its dots, or None. A commit must not become newer when recovery repeats it.
     """
 
     __slots__ = (
@@ -78,6 +79,7 @@ class PreparedCommit:
         "packed",
         "reserved_in",
         "stored_reads",
+        "time_us",
         "write_set",
     )
 
@@ -96,6 +98,7 @@ class PreparedCommit:
         self.reserved_in: list[TableStore] = []
         self.definitions = definitions
         self.packed = b""
+        self.time_us: int | None = None
         self.costly: CostlyKeys | None = None
 
     @property

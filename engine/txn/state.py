@@ -39,6 +39,7 @@ from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
 from exdbsql.engine.txn.serializable import RecentChanges, SerializableTransaction
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.hybrid_clock import wall_clock_us
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.persistent_map import PersistentMap
@@ -156,6 +157,7 @@ class EngineState:
         self.failure: DiskError | None = None
         self._closed = False
         self.origin = node_id
+        self.clock_us: Callable[[], int] = wall_clock_us
 
     @abstractmethod
     def commit_locally(self, transaction: Transaction) -> None:
@@ -222,6 +224,7 @@ class EngineState:
         merges: Sequence[Merge] = (),
         is_written: bool = False,
         committer: Transaction | None = None,
+        time_us: int | None = None,
     ) -> None:
         """Install changes as a new version, under the commit lock; order of steps: :mod:`exdbsql.engine.mvcc.table`.
 
@@ -232,6 +235,7 @@ class EngineState:
             merges: what follows for DISTRIBUTED tables, to be written with the changes; the caller does it.
             is_written: whoever calls has written them where a durable database writes.
             committer: the transaction whose snapshot ends with this version.
+            time_us: the time for new dots, by default the present.
 
         Raises:
             OperationalError: 53100, 58030: a durable database cannot write them; nothing has changed.
@@ -254,7 +258,7 @@ class EngineState:
             dots = ()
             for store, _ in changes:
                 if store.distributed is not None:
-                    dots = new_dots(self.origin, changes)
+                    dots = new_dots(self.origin, changes, self.clock_us() if time_us is None else time_us)
                     break
         try:
             if self.redo is not None and not is_written:

@@ -132,5 +132,6 @@ class _StatusCollector(Collector):
             add("table_on_disk", table.storage == "disk", "Whether this node keeps the table on disk.")
         add("table_disk_bytes", table.disk_bytes, "The estimated size of the table on disk, before compression.")
         add("table_conflicts_total", table.conflicts, "Conflicts on the table that this node's sessions lost.")
+        add("table_resolved_conflicts_total", table.resolved_conflicts, "Rows that lost a conflict in an exchange.")
         for member, rows in table.unshipped.items():
             add("table_unshipped_rows", rows, "Changed DISTRIBUTED rows that the member lacks.", member=str(member))

@@ -150,15 +150,16 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
             continue
         identity = its_database or database.name, schema, name, store.kind.value.lower()
         place = "disk" if store.is_on_disk else "memory"
+        policy = None if store.distributed is None else str(store.definition.on_conflict)
         if access.allows(user, ObjectKey("table", store.name), "SELECT"):
             conflicts = database.statistics.conflicts.get(store.definition.id, 0)
             figures = store.count(), estimated_bytes(store), conflicts, unshipped.get(store.name, {})
             move = database.engine.placement.moves.get(store)
-            yield TableStatus(
-                *identity, *figures, place, _disk_bytes(store), None if move is None else min(move.done, store.count())
-            )
+            moved = None if move is None else min(move.done, store.count())
+            resolved = None if store.distributed is None else store.distributed.conflicts.total
+            yield TableStatus(*identity, *figures, place, _disk_bytes(store), moved, policy, resolved)
         else:
-            yield TableStatus(*identity, None, None, None, {}, place, None)
+            yield TableStatus(*identity, None, None, None, {}, place, None, on_conflict=policy)
 
 
 def _disk_bytes(store: TableStore) -> int | None:

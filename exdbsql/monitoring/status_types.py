@@ -74,6 +74,8 @@ class TableStatus:
         storage: "memory" or "disk", on this node.
         disk_bytes: an estimate for its rows and index entries, before compression.
         moved_rows: the progress of a move to the other place, or None.
+        on_conflict: the conflict policy of a DISTRIBUTED table.
+        resolved_conflicts: its rows that have lost a conflict in an exchange on this node.
     """
 
     database: str
@@ -87,6 +89,8 @@ class TableStatus:
     storage: str = "memory"
     disk_bytes: int | None = 0
     moved_rows: int | None = None
+    on_conflict: str | None = None
+    resolved_conflicts: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

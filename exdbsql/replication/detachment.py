@@ -300,6 +300,7 @@ class KeptTables:
             if store.distributed is not None and old.distributed is not None:
                 store.distributed.knowledge = known | old.distributed.knowledge
                 store.distributed.floor = merged(store.distributed.floor, old.distributed.floor)
+                store.distributed.conflicts.extend(old.distributed.conflicts)
         engine.prune()
 
 

@@ -5,7 +5,7 @@ DISTRIBUTED tables (:mod:`exdbsql.engine.log.redo`). They share one write-ahead 
 the DDL in earlier entries. In addition to the engine's records, it contains::
 
     ["save", term, vote, its incarnation, first index, entries, committed, cluster, from level 3: outcomes]
-    ["prepared", position, token, changes, DDL]   node-local writes and DDL of a pending commit; then its reads, if any
+    ["prepared", position, token, changes, DDL]   node-local writes and DDL of a pending commit; from level 3: time, reads
     ["dropped", position, token]                  that commit was aborted
     ["joined", position]                          earlier detached changes are resolved
 
@@ -64,6 +64,7 @@ from exdbsql.replication.in_doubt_reads import restore_reads
 from exdbsql.replication.local_changes import LocalChange, script_of
 from exdbsql.replication.record_queue import RecordQueue
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.conflict_policy import NEWEST_WINS
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import IO_ERROR, OBJECT_NOT_IN_PREREQUISITE_STATE
@@ -317,9 +318,10 @@ class NodeStorage:
     def _play(self, record: Sequence[Any]) -> None:
         kind, _, *parts = record
         if kind == "prepared":
-            token, changes_and_ddl, reads = parts[0], parts[1:3], parts[3:]
+            token, changes_and_ddl, reads = parts[0], parts[1:3], parts[4:]
             self._replication.drop(token)  # a checkpoint may have repeated it
             prepared = Replay(self.engine).prepare(*changes_and_ddl)
+            prepared.time_us = parts[3] if parts[3:] else 0
             if reads:
                 restore_reads(self.engine, prepared, reads)
             self._replication.expect(token, prepared)
@@ -512,6 +514,8 @@ class NodeStorage:
             OperationalError: 53100, 58030; nothing has been proposed.
         """
         engine, is_written = self.engine, False
+        if any(store.definition.on_conflict == NEWEST_WINS for store, _ in prepared.kept_changes):
+            prepared.time_us = engine.clock_us()
         while not is_written:
             if self._is_replaced and engine.redo is None:
                 self._wait_whole()  # else the next incarnation would begin with what was before, and know nothing of this
@@ -757,7 +761,8 @@ def _read_save(record: Sequence[Any]) -> Save:
 def _prepared_record(position: int, token: bytes, prepared: PreparedCommit, changes: list[Any]) -> bytes:
     definitions = prepared.definitions
     ddl = () if definitions is None else definitions.resolved.to_bytes() if definitions.resolved else definitions.texts
-    return pack(["prepared", position, token, changes, ddl, *prepared.stored_reads])
+    more = [prepared.time_us or 0, *prepared.stored_reads] if prepared.time_us or prepared.stored_reads else []
+    return pack(["prepared", position, token, changes, ddl, *more])
 
 
 def _alone(prepared: Iterable[bytes], rows: Generator[bytes, None, None]) -> Generator[bytes, None, None]:

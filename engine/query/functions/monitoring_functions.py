@@ -16,6 +16,7 @@ from exdbsql.schema.types.sql_types import (
     INET,
     INTEGER,
     JSON,
+    JSONB,
     NAME,
     OID,
     SMALLINT,
@@ -76,6 +77,10 @@ _PREPARED: Final = _columns(
     *(("name statement", TEXT), ("prepare_time", TIMESTAMPTZ), ("parameter_types", array_of(TEXT))),
     *(("from_sql", BOOLEAN), ("generic_plans custom_plans", BIGINT)),
 )
+_CONFLICTS: Final = _columns(
+    *(("resolved_at", TIMESTAMPTZ), ("schemaname relname", NAME), ("key losing_row winning_row", JSONB)),
+    *(("losing_node winning_node", INTEGER), ("rule", TEXT)),
+)
 _DDL_PROGRESS: Final = _columns(("pid", INTEGER), ("phase", TEXT), ("rows_done rows_total", BIGINT))
 _MEMBERS: Final = _columns(("node", INTEGER), ("address problem", TEXT))
 _SEGMENT_ROWS: Final = _columns(("count", INTEGER), ("keys dots data", BYTEA))
@@ -86,6 +91,7 @@ _ZEROS: Final = dict.fromkeys(
 """There are no disk blocks or temporary files. Planning is not tracked, which is also PostgreSQL's default."""
 
 VIEWS: Final = {
+    "exdb_conflicts": "exdb_conflicts",
     "pg_cursors": "pg_cursor",
     "pg_prepared_statements": "pg_prepared_statement",
     "pg_stat_activity": "pg_stat_get_activity",
@@ -118,6 +124,7 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType | _Columns, 
 FUNCTIONS: Final = [
     Function("pg_trigger_depth", (), INTEGER, "(txn.trigger_depth if txn else 0)"),
     _function("current_query", (), TEXT, "current_query", volatility="volatile"),
+    _function("exdb_conflicts", (), _CONFLICTS, "views.conflicts"),
     _function("exdb_ddl_progress", (), _DDL_PROGRESS, "views.ddl_progress"),
     _function("exdb_members", (), _MEMBERS, "segments.members"),
     _function("exdb_segment", (TEXT,), JSON, "segments.describe"),

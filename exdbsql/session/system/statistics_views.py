@@ -11,6 +11,7 @@ from exdbsql.monitoring.status import database_status, may_read_statements
 from exdbsql.schema.base.stored_names import split_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.session.session import Session, SessionRegistry
+from exdbsql.session.system.conflict_view import conflict_rows
 
 Rows = Iterator[dict[str, object]]
 
@@ -30,6 +31,10 @@ class StatisticsViews:
     def status(self) -> str:
         """``exdb_status()``."""
         return json.dumps(asdict(database_status(self._database, self._user)))
+
+    def conflicts(self) -> Rows:
+        """``exdb_conflicts``."""
+        return conflict_rows(self._database.engine, self._session.path.database, self._user)
 
     def ddl_progress(self) -> Rows:
         """``exdb_ddl_progress()``: the running DDL of the sessions whose statements the user may see."""

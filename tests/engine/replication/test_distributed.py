@@ -111,7 +111,7 @@ def test_the_error_tells_of_all_rows_that_conflict() -> None:
     a, b = nodes(2)
     for db in (a, b):
         put(db, "x", *((key, f"of {db.node_id}") for key in range(1, 13)))
-        put(db, "y", (1, "both"))
+        put(db, "y", (1, f"of {db.node_id}"), (2, "both"))
     with pytest.raises(ConflictError) as caught:
         ship(["x", "y"], a, b)
     assert caught.value.key == "(id)=(1)"

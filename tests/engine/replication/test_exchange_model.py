@@ -9,6 +9,7 @@ same decision every time, also after tombstones were forgotten, and all nodes mu
 from dataclasses import dataclass, field
 from itertools import count
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from exchange_steps import changes_unknown_to, finish
@@ -19,7 +20,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.mvcc.version_vectors import merged
-from exdbsql.engine.replication.row_merge import KEEP_SOURCE, KEEP_TARGET
+from exdbsql.engine.replication.resolution import KEEP_SOURCE, KEEP_TARGET
 from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError
@@ -96,7 +97,8 @@ class World:
             assert not caught.value.retryable and caught.value.hint
             finish(target.db, "op", False)
             return False
-        run_steps(target.db.exchange.prepare("op", shipped, keep))
+        with patch.object(target.db, "in_cluster", True):  # below feature level 3: the model has no timestamps
+            run_steps(target.db.exchange.prepare("op", shipped, keep))
         if next(self.events) % 2:
             begin_next_life(target.db)
         finish(target.db, "op", True)
@@ -114,8 +116,8 @@ class World:
         if theirs[1] <= mine[1]:
             return mine
         both = mine[1] | theirs[1]
-        if mine[0] is None and theirs[0] is None:
-            return None, both | {next(self.events)}
+        if mine[0] == theirs[0]:
+            return mine[0], both | {next(self.events)}
         if keep is None:
             raise Conflict
         return (theirs if keep == KEEP_SOURCE else mine)[0], both | {next(self.events)}
@@ -217,13 +219,12 @@ def test_two_who_settle_one_conflict_differently_have_a_conflict_and_not_two_tru
     assert [node.visible() for node in world.nodes] == [{1: 20}] * 3
 
 
-def test_equal_changes_on_both_sides_are_changes_on_both_sides() -> None:
+def test_equal_changes_on_both_sides_need_no_choice() -> None:
     world = World()
     one, other, third = world.nodes
     for node in (one, other):
         world.write(node, 1, 7)
-    assert not world.exchange(one, [other], None)
-    assert world.exchange(one, [other], KEEP_SOURCE) and world.exchange(other, [one], None)
+    assert world.exchange(one, [other], None) and world.exchange(other, [one], None)
     assert world.exchange(third, [one, other], None)
     assert third.visible() == {1: 7}
 

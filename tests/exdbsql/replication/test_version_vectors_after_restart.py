@@ -17,9 +17,9 @@ SCHEMA = "CREATE TABLE t (id int PRIMARY KEY); CREATE DISTRIBUTED TABLE x (id in
 TOKEN = bytes(16)
 
 
-def begin_life(folder: Path) -> NodeStorage:
+def begin_life(folder: Path, schema: str = SCHEMA) -> NodeStorage:
     """What a start does: all that the disk knows to be committed is applied."""
-    storage = NodeStorage(folder, 0, Dictionary().with_all(parse_ddl(SCHEMA)))
+    storage = NodeStorage(folder, 0, Dictionary().with_all(parse_ddl(schema)))
     replication = Replication(storage.engine, 0, storage=storage)
     saved = storage.read()
     for index, entry in enumerate(() if saved is None else saved.entries, 1):
@@ -34,9 +34,7 @@ def dots_of(storage: NodeStorage) -> dict[object, Dot]:
     return dict(dots.items())
 
 
-def test_what_a_start_has_numbered_keeps_its_numbers(tmp_path: Path) -> None:
-    """R10: others may have the rows by then, and would see a conflict over changes that were made once."""
-    storage = begin_life(tmp_path / "node")
+def commit_and_crash(storage: NodeStorage) -> None:
     engine = storage.engine
     transaction = engine.begin()
     for name in ("t", "x"):
@@ -47,6 +45,20 @@ def test_what_a_start_has_numbered_keeps_its_numbers(tmp_path: Path) -> None:
     storage.save(Save(1, 0, 1, 1, (entry,), None, 1, 7))
     storage.after_fork()  # as a process that is killed leaves its files
 
+
+def test_a_replayed_commit_keeps_its_time(tmp_path: Path) -> None:
+    schema = SCHEMA + " WITH (on_conflict = 'newest')"
+    storage = begin_life(tmp_path / "node", schema)
+    storage.engine.clock_us = lambda: 2**50
+    commit_and_crash(storage)
+    storage = begin_life(tmp_path / "node", schema)
+    assert dots_of(storage)[1][1] == 2**50
+    storage.close()
+
+
+def test_what_a_start_has_numbered_keeps_its_numbers(tmp_path: Path) -> None:
+    """R10: others may have the rows by then, and would see a conflict over changes that were made once."""
+    commit_and_crash(begin_life(tmp_path / "node"))
     storage = begin_life(tmp_path / "node")
     numbered = dots_of(storage)
     assert len(numbered) == 1

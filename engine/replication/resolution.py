@@ -1,0 +1,88 @@
+"""Chooses between two concurrent versions of a row (R10 in docs/consensus.md).
+
+1. Identical versions do not conflict. Otherwise ON CONFLICT KEEP decides, or else the table's policy.
+2. "newest" prefers the greater (counter, origin), if that counter is a timestamp. So do identical versions.
+3. "greatest" prefers a row to a deletion, then the greater value, with NULL lowest, then the greater encoded row.
+   "newest" treats two changes without timestamps likewise.
+4. The winner gets a new dot, which dominates both. With an old dot, two nodes could each discard the other's version
+   and diverge silently.
+5. A winner by rule 2 keeps its dot, because all nodes share that order, and it extends causality. A new dot would beat
+   a newer change of a third node.
+
+New dots of identical versions are timestamps, so that rule 5 applies when they meet. Otherwise a ring of nodes could
+resolve each other's resolutions for ever.
+"""
+
+from typing import Any, Final, NamedTuple
+
+from exdbsql.engine.mvcc.conflict_log import ResolvedConflict
+from exdbsql.engine.mvcc.version_vectors import Dot, node_of
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.base.hybrid_clock import is_timestamp
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.codec import is_identical, pack
+from exdbsql.schema.types.key_encoding import encode_key
+from exdbsql.schema.types.sql_types import JSON
+
+KEEP_SOURCE: Final = "source"
+KEEP_TARGET: Final = "target"
+
+
+class Version(NamedTuple):
+    """A row, or None for a deletion, with the dot of that change."""
+
+    row: Row | None
+    dot: Dot
+
+
+class Resolution(NamedTuple):
+    """The outcome for two versions. It has no `loser` if they are identical."""
+
+    winner: Version
+    loser: Version | None
+    keeps_dot: bool
+
+
+class Resolver:
+    """Resolves the conflicts of one table in one exchange. `keep` is "source", "target" or None."""
+
+    def __init__(self, table: Table, keep: str | None) -> None:
+        policy = table.on_conflict
+        self._keep = keep
+        self._rule = policy.rule if keep is None else None
+        self._rule_text = str(policy) if keep is None else f"keep {keep}"
+        self._position = None if policy.column is None else table.column_index(policy.column)
+        json_columns = [column.name for column in table.columns if JSON in (column.type, column.type.element)]
+        self._columns = table.column_names, table.primary_key.columns if table.primary_key else (), json_columns
+
+    def resolve(self, target: Version, source: Version) -> Resolution | None:
+        """Return None if the user has to choose a side."""
+        older, newer = sorted((target, source), key=_time_order)
+        is_ordered = is_timestamp(newer.dot[1])
+        if is_identical(target.row, source.row):
+            return Resolution(newer, None, keeps_dot=is_ordered)
+        if self._rule == "error":
+            return None
+        if self._rule == "newest" and is_ordered:
+            return Resolution(newer, older, keeps_dot=True)
+        if self._keep is None:
+            loser, winner = sorted((target, source), key=self._value_order)
+        else:
+            loser, winner = (target, source) if self._keep == KEEP_SOURCE else (source, target)
+        return Resolution(winner, loser, keeps_dot=False)
+
+    def _value_order(self, version: Version) -> tuple[Any, ...]:
+        if version.row is None:
+            return ()
+        value = None if self._position is None else version.row[self._position]
+        return b"" if value is None else encode_key(value), pack(version.row)
+
+    def describe(self, loser: Version, winner: Version, time_us: int) -> ResolvedConflict:
+        """Return the entry for the conflict log."""
+        versions = loser.row, node_of(loser.dot[0]), winner.row, node_of(winner.dot[0])
+        return ResolvedConflict(time_us, self._rule_text, *self._columns, *versions)
+
+
+def _time_order(version: Version) -> tuple[int, int]:
+    origin, counter = version.dot
+    return counter, origin

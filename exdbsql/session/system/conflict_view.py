@@ -1,0 +1,57 @@
+"""The rows of ``exdb_conflicts``."""
+
+from collections.abc import Iterator, Sequence
+from datetime import timedelta
+
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.conflict_log import ResolvedConflict
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.library.json_values import embedded, node_of
+from exdbsql.schema.base.stored_names import schema_of, split_name
+from exdbsql.schema.errors import DataError
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.types.column_decoding import EPOCH_UTC
+from exdbsql.schema.values.jsonb import Jsonb, ordered
+
+
+def conflict_rows(engine: Engine, database: str, user: str) -> Iterator[dict[str, object]]:
+    """Yield the resolved conflicts of the tables that a user may read in one database."""
+    for store in list(engine.tables.values()):
+        its_database, schema, name = split_name(store.name)
+        if store.distributed is None or its_database != database or not _may_read(engine, user, store.name):
+            continue
+        with engine.commit_lock:
+            conflicts = iter(store.distributed.conflicts)
+        for one in conflicts:
+            yield {
+                "resolved_at": EPOCH_UTC + timedelta(microseconds=one.time_us),
+                "schemaname": schema,
+                "relname": name,
+                "key": _document(one, one.losing_row or one.winning_row, one.key_columns),
+                "losing_row": _document(one, one.losing_row, one.columns),
+                "winning_row": _document(one, one.winning_row, one.columns),
+                "losing_node": one.losing_node,
+                "winning_node": one.winning_node,
+                "rule": one.rule,
+            }
+
+
+def _may_read(engine: Engine, user: str, table: str) -> bool:
+    allows = engine.dictionary.access.allows
+    return allows(user, ObjectKey("table", table), "SELECT") and allows(
+        user, ObjectKey("schema", schema_of(table)), "USAGE"
+    )
+
+
+def _document(conflict: ResolvedConflict, row: Row | None, names: Sequence[str]) -> Jsonb | None:
+    if row is None:
+        return None
+    values = dict(zip(conflict.columns, row, strict=True))
+    return Jsonb.of_root(ordered((name, _member(values[name], name in conflict.json_columns)) for name in names))
+
+
+def _member(value: object, is_json: bool) -> object:
+    try:
+        return node_of(embedded(value) if is_json else value)
+    except DataError:  # json accepts documents that jsonb refuses, and one of them must not hide the other entries
+        return str(value)

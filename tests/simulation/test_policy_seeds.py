@@ -1,0 +1,40 @@
+"""Tables with a conflict policy converge to the expected rows."""
+
+from collections import Counter
+
+import pytest
+
+from exdbsim.checks import Violation
+from exdbsim.policy_world import BUGS, PolicyWorld
+
+
+@pytest.mark.parametrize(
+    "seeds",
+    [
+        range(4),
+        pytest.param(range(4, 30), marks=pytest.mark.slow),
+        pytest.param(range(30, 500), marks=pytest.mark.soak),
+    ],
+)
+def test_the_nodes_converge(seeds):
+    resolved = sum((PolicyWorld(seed).run() for seed in seeds), Counter())
+    assert resolved["newest"] and resolved["greatest(n)"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "says"),
+    [
+        ("winners-keep-their-dots", "diverge"),
+        ("newest-gets-a-new-dot", "wrong winner"),
+        ("equal-rows-get-no-timestamps", "do not come to rest"),
+        ("clock-is-trusted", "precedes a known one"),
+        ("reset-forgets-the-order", "precedes a known one"),
+        ("time-ties-are-not-broken", "diverge"),
+        ("value-ties-are-not-broken", "wrong winner"),
+        ("losers-are-not-logged", "a restart changed"),
+    ],
+)
+def test_a_bug_is_found(bug, says):
+    with BUGS[bug](), pytest.raises(Violation, match=says):
+        [PolicyWorld(seed).run() for seed in range(10)]
