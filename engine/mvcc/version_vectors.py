@@ -221,18 +221,22 @@ class Dots:
         return log[start]
 
     def _unlog(self, dots: Iterable[Dot]) -> None:
+        block: Block = {}
+        block_origin = start = -1
         for origin, counter in dots:
-            log = self._logs.get(origin)
-            if log is None or (start := log.start_of(counter)) not in log:
-                continue
-            block = self._writable(log, start)
+            if origin != block_origin or counter not in block:  # neighbours usually share a block
+                log = self._logs.get(origin)
+                if log is None or (found := log.start_of(counter)) not in log:
+                    continue
+                block, block_origin, start = self._writable(log, found), origin, found
             block.pop(counter, None)
             if not block:
-                log.remove(start)
-                if not log:
+                self._logs[origin].remove(start)
+                if not self._logs[origin]:
                     del self._logs[origin]
-            elif len(block) in COMPACT_AT and start != log.starts[-1]:
+            elif len(block) in COMPACT_AT and start != self._logs[origin].starts[-1]:
                 self._compact(origin, start)
+                block = self._logs[origin][start]
 
     def _compact(self, origin: int, start: int) -> None:
         log = self._logs[origin]

@@ -53,7 +53,8 @@ class Resolver:
         self._rule_text = str(policy) if keep is None else f"keep {keep}"
         self._position = None if policy.column is None else table.column_index(policy.column)
         json_columns = [column.name for column in table.columns if JSON in (column.type, column.type.element)]
-        self._columns = table.column_names, table.primary_key.columns if table.primary_key else (), json_columns
+        key_columns = table.primary_key.columns if table.primary_key else ()
+        self._columns = table.column_names, key_columns, json_columns
 
     def resolve(self, target: Version, source: Version) -> Resolution | None:
         """Return None if the user has to choose a side."""
@@ -79,8 +80,10 @@ class Resolver:
 
     def describe(self, loser: Version, winner: Version, time_us: int) -> ResolvedConflict:
         """Return the entry for the conflict log."""
-        versions = loser.row, node_of(loser.dot[0]), winner.row, node_of(winner.dot[0])
-        return ResolvedConflict(time_us, self._rule_text, *self._columns, *versions)
+        losing_node, winning_node = node_of(loser.dot[0]), node_of(winner.dot[0])
+        return ResolvedConflict(
+            time_us, self._rule_text, *self._columns, loser.row, losing_node, winner.row, winning_node
+        )
 
 
 def _time_order(version: Version) -> tuple[int, int]:

@@ -64,6 +64,11 @@ def test_variables_from_the_command_line_and_an_unknown_command():
     assert run("SELECT\n\\nope\n:'a';", "-At", "-v", "a=b=c", "-v", "ON_ERROR_STOP=0").stdout == "b=c\n"
 
 
+def test_describe_shows_the_conflict_policy():
+    done = run("CREATE DISTRIBUTED TABLE t (a int) WITH (on_conflict = 'greatest(a)');\n\\d t")
+    assert 'Table "t" (distributed, on conflict greatest(a))' in done.stdout
+
+
 @pytest.mark.parametrize(("name", "shown"), [("public.t", "t"), ('"App".t', "App.t")])
 def test_describe_has_qualified_names_and_comments(name, shown):
     comments = f"COMMENT ON TABLE {name} IS 'things'; COMMENT ON COLUMN {name}.a IS 'amount';"

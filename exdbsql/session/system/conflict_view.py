@@ -11,7 +11,8 @@ from exdbsql.schema.base.stored_names import schema_of, split_name
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.types.column_decoding import EPOCH_UTC
-from exdbsql.schema.values.jsonb import Jsonb, ordered
+from exdbsql.schema.values.json_text import ordered
+from exdbsql.schema.values.jsonb import Jsonb
 
 
 def conflict_rows(engine: Engine, database: str, user: str) -> Iterator[dict[str, object]]:
