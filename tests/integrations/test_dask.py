@@ -187,6 +187,14 @@ def test_rows_that_are_evicted_during_the_read_are_read_once(nodes, url, monkeyp
     assert rows(frame) == [(2, "old"), (3, "old"), (4, "new")]
 
 
+def test_identical_rows_are_no_conflict(nodes, url):
+    nodes[0].execute("CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY, v text)")
+    for con in nodes:
+        con.execute("INSERT INTO t VALUES (1, 'same')")
+    frame = read_table(url, "t")
+    assert (rows(frame), len(frame)) == ([(1, "same")], 1)
+
+
 def test_a_conflict_that_is_resolved_during_the_read_gives_no_duplicate(nodes, url, monkeypatch):
     a, b, _ = nodes
     a.execute("CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY, v text)")

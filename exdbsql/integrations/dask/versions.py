@@ -8,6 +8,7 @@ every node. Therefore:
 2. Of the nodes that return a current version, the first supplies the row.
 3. A current version conflicts with a row or tombstone of the same key on another node if neither node covers the
    other's dot. That row may fail the condition, so the other nodes are asked for the key.
+4. Two versions do not conflict if both were returned, with identical values. The first answer supplies the row.
 
 After a row filter or an eviction, a node covers only `Knowledge.held`. It can have other versions too, so rule 3 then
 compares the two versions as `Causality.supersedes` does.
@@ -54,6 +55,8 @@ class NodeRows:
         self.pages = [Page(*row) for row in answer[1:]]
         dots = [list(map(list, unpack_columns(page.dots))) for page in self.pages if page.dots]
         self.origins, self.counters = (np.array([n for page in dots for n in page[at]], np.int64) for at in (0, 1))
+        self.twins: set[Any] = set()  # the keys under rule 4
+        self.chosen = np.zeros(len(self.origins), bool)  # the result of `newest_rows`
 
     def covered_by(self, knowledge: Knowledge, part: slice = slice(None)) -> Any:
         """For each row, whether a node with this knowledge covers its dot."""
@@ -80,6 +83,18 @@ class NodeRows:
         """The position of each key."""
         return {key: at for at, key in enumerate(key for page in self.pages for key in unpack_page([page.keys]))}
 
+    @cached_property
+    def rows(self) -> list[tuple[Any, ...]]:
+        """The values of the requested columns, which may be none."""
+        return [
+            row[1:] for page in self.pages for row in zip(range(page.count), *unpack_columns(page.data), strict=True)
+        ]
+
+    def has_same_row(self, other: "NodeRows", key: Any) -> bool:
+        """Whether the other node has returned identical values for a key of this one."""
+        at = other.positions.get(key)
+        return at is not None and codec.is_identical(self.rows[self.positions[key]], other.rows[at])
+
     def returned_by(self, other: "NodeRows") -> Any:
         """For each row, whether the other node has returned the same version."""
         found = np.zeros(len(self.origins), bool)
@@ -105,6 +120,10 @@ def newest_rows(segments: Segments, answers: Sequence[NodeRows], own: NodeRows) 
             chosen[list(_superseded(segments, own, other, chosen & unknown[other]))] = False
         else:
             _check_conflicts(segments, own, other, chosen & unknown[other])
+    for key in {key for one in answers for key in one.twins if key in own.positions}:
+        if any(key in other.positions and other.chosen[other.positions[key]] for other in others):
+            chosen[own.positions[key]] = False
+    own.chosen = chosen
     return chosen
 
 
@@ -155,8 +174,10 @@ def _superseded(segments: Segments, own: NodeRows, other: NodeRows, unknown: Any
             dot = own.dot_at(part.start + at)
             stays = own.supersedes(dot, rival, excluded_here)
             if dot != rival and stays == other.supersedes(rival, dot, excluded_there):
-                raise _conflict(segments, own, other, f"key ({', '.join(map(str, keys[at]))})")
-            if not stays:
+                if not own.has_same_row(other, keys[at]):
+                    raise _conflict(segments, own, other, f"key ({', '.join(map(str, keys[at]))})")
+                own.twins.add(keys[at])
+            elif not stays:
                 yield part.start + at
 
 
@@ -168,7 +189,9 @@ def _check_conflicts(segments: Segments, own: NodeRows, other: NodeRows, unknown
         has_received, keys = own.covered_by(Knowledge.from_wire(codec.unpack(vector)), part), unpack_page([page.keys])
         for _, position, key in changes:
             if unknown[part][position] and (not has_received[position] or _had_conflict(own, other, keys[position])):
-                raise _conflict(segments, own, other, key)
+                if not own.has_same_row(other, keys[position]):
+                    raise _conflict(segments, own, other, key)
+                own.twins.add(keys[position])
 
 
 def _conflict(segments: Segments, own: NodeRows, other: NodeRows, key: str) -> ConflictError:
