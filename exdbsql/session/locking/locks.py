@@ -35,7 +35,7 @@ from exdbsql.schema.model.table import REPLICATED, TableKind
 from exdbsql.session.locking.lock_manager import LockManager
 from exdbsql.session.locking.ordered_sequences import OrderedSequences
 from exdbsql.session.locking.priority import TABLE_LOSSES, Losses
-from exdbsql.session.locking.recent_claims import slots_of
+from exdbsql.session.locking.recent_claims import Claim
 from exdbsql.session.locking.statement_locks import StatementLocks
 from exdbsql.session.transactions.notifications import SessionNotifications
 
@@ -89,7 +89,7 @@ class SessionLocks(StatementLocks):
         self.guarded = manager.may_guard
         self.selected: list[tuple[TableStore, Sequence[Key], int, int]] = []
         self._shared: dict[tuple[TableStore, Key], Row | None] = {}
-        self._claimed: set[int] = set()
+        self._claimed: set[Claim] = set()
         self.losses: Losses | None = None
         self._has_lost = False
         self._refusal: ConflictError | None = None
@@ -165,7 +165,8 @@ class SessionLocks(StatementLocks):
             transaction.shared = self._shared_reads(transaction) or None
             for store, reads in (transaction.shared or {}).items():
                 if store.kind is TableKind.DISTRIBUTED:
-                    self._claimed |= slots_of(store.definition.id, reads.keys & self._held_keys(rows_of(store), CLAIM))
+                    keys = reads.keys & self._held_keys(rows_of(store), CLAIM)
+                    self._claimed.update((store.definition.id, key) for key in keys)
 
     def _lock_for_commit(self, transaction: Transaction) -> None:
         began, stores = monotonic(), [store for store in transaction.by_table if transaction.is_shared(store)]
@@ -256,7 +257,7 @@ class SessionLocks(StatementLocks):
     def release(self) -> None:
         """Release the transaction's locks."""
         if self._claimed:
-            self.manager.recent_claims.add(self._claimed, self._engine.head[0])
+            self.manager.recent_claims.add(self._engine, self._claimed)
             self._claimed.clear()
         super().release()
 

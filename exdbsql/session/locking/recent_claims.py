@@ -1,36 +1,50 @@
 """Remembers which DISTRIBUTED rows optimistic transactions have selected FOR UPDATE and left unchanged.
 
 In other tables, such a row is written again, so a transaction with an older snapshot cannot select it too. An exchange
-would take that write for a change. Rows share a fixed number of slots, so a collision can cause a needless conflict.
+would take that write for a change. A claim is remembered only while an older snapshot is open.
 """
 
+from collections import OrderedDict
 from collections.abc import Iterable
 from typing import Final
 
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.errors import ConflictError
 
-SLOTS: Final = 65_521
+MOST_ROWS: Final = 50_000
 
-
-def slots_of(table_id: int, keys: Iterable[Key]) -> set[int]:
-    """The slots of a table's rows."""
-    return {hash((table_id, key)) % SLOTS for key in keys}
+Claim = tuple[int, Key]
+"""The ID of a table and the key of a row."""
 
 
 class RecentClaims:
-    """For each slot, the version of the database after the last commit that had claimed one of its rows."""
+    """For each row, the version of the database after the last commit that had claimed it. The oldest comes first."""
 
     def __init__(self) -> None:
-        self._versions: dict[int, int] = {}
+        self._versions: OrderedDict[Claim, int] = OrderedDict()
+        self._forgotten_at = 0
         self._lock = new_lock()
 
-    def add(self, slots: Iterable[int], version: int) -> None:
+    def add(self, engine: Engine, claims: Iterable[Claim]) -> None:
         """Record a commit, before it releases its locks."""
         with self._lock:
-            for slot in slots:
-                self._versions[slot] = max(version, self._versions.get(slot, 0))
+            versions, newest, floor = self._versions, engine.head[0], engine.snapshots.oldest_floor()
+            for claim in claims:
+                versions[claim] = newest
+                versions.move_to_end(claim)
+            while versions and (floor is None or len(versions) > MOST_ROWS or next(iter(versions.values())) <= floor):
+                _, self._forgotten_at = versions.popitem(last=False)
 
-    def any_after(self, snapshot: int, table_id: int, keys: Iterable[Key]) -> bool:
-        """Whether a commit that the snapshot lacks may have claimed one of the rows."""
-        return any(self._versions.get(slot, 0) > snapshot for slot in slots_of(table_id, keys))
+    def any_after(self, snapshot: int, store: TableStore, keys: Iterable[Key]) -> bool:
+        """Whether a commit that the snapshot lacks had claimed one of the rows. Raises ConflictError if unknown."""
+        with self._lock:
+            if snapshot < self._forgotten_at:
+                raise ConflictError(
+                    f"more than {MOST_ROWS} DISTRIBUTED rows were selected FOR UPDATE after this transaction's snapshot",
+                    hint="Run the transaction again, or use SET row_locks = wait.",
+                    table=store.name,
+                )
+            return any(self._versions.get((store.definition.id, key), 0) > snapshot for key in keys)

@@ -200,7 +200,7 @@ class StatementLocks(LockOwner):
 
     def _has_changed(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int) -> bool:
         snapshot, claims = transaction.snapshot, self.manager.recent_claims
-        if store.kind is TableKind.DISTRIBUTED and claims.any_after(snapshot, store.definition.id, keys):
+        if store.kind is TableKind.DISTRIBUTED and claims.any_after(snapshot, store, keys):
             return True
         return store.dropped or bool(changed_rows(transaction, store, keys, mode, snapshot))
 

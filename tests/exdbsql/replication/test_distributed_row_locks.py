@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import exdbsql
+from exdbsql.session.locking import recent_claims
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes
@@ -96,3 +97,28 @@ def test_an_unchanged_row_orders_optimistic_transactions(cluster, seed):
     seen = [n for (n,) in cluster.connect(SITE).execute("SELECT n FROM seen ORDER BY n")]
     assert len(seen) > 10
     assert seen == list(range(len(seen)))
+
+
+def claim_others(cluster, number):
+    """Return a transaction whose snapshot precedes a commit that had selected the rows 1 to `number` FOR UPDATE."""
+    run(cluster.connect(SITE), f"INSERT INTO x SELECT g, g FROM generate_series(1, {2 * number}) g")
+    con = begin(cluster, "optimistic")
+    con.execute("TABLE l")
+    claim = f"SELECT FROM x WHERE v BETWEEN 1 AND {number} FOR UPDATE"
+    run(begin(cluster, "optimistic"), f"{claim}; INSERT INTO l VALUES (1); COMMIT")
+    return con
+
+
+def test_only_claimed_rows_are_skipped(cluster):
+    con = claim_others(cluster, 1000)
+    assert len(con.execute("SELECT v FROM x WHERE v > 0 FOR UPDATE SKIP LOCKED").fetchall()) == 1000
+    con.execute("COMMIT")
+    assert not cluster.databases[SITE].locks.recent_claims._versions
+
+
+def test_forgotten_claims_cause_a_conflict_instead_of_skipped_rows(cluster, monkeypatch):
+    monkeypatch.setattr(recent_claims, "MOST_ROWS", 2)
+    con = claim_others(cluster, 3)
+    with pytest.raises(exdbsql.ConflictError):
+        con.execute(NEXT)
+    assert begin(cluster, "optimistic").execute(NEXT).fetchall() == [("1",)]
