@@ -306,7 +306,7 @@ class Pipeline:
                 transaction.note_reads(planned.read_tables)
             if transaction.snapshot < self._engine.rebuilt_at:
                 self._check_tables(planned, transaction)
-            if self._in_cluster and planned.may_change_node_local and type(values) is not range:  # not for COPY
+            if self._in_cluster and planned.may_change_node_local:
                 in_context = partial(run_restartable, block, planned, in_context)
             if transaction.log is None:
                 outcome = in_context(call, transaction, values)

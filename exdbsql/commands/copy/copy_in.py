@@ -41,7 +41,8 @@ from exdbsql.schema.errors import (
     NotSupportedError,
     ProgrammingError,
 )
-from exdbsql.schema.model.table import Column, Identity, Table
+from exdbsql.schema.model.table import REPLICATED, Column, Identity, Table
+from exdbsql.schema.types.wider_types import includes
 
 T = TypeVar("T")
 
@@ -131,10 +132,17 @@ class CopyIn:
     def _insert_rows(self) -> int:
         while True:
             planned = self._session.plan(self._insert)
-            if _columns_of(_table_of(self._session, self._copy), self._copy) != self._columns:
+            if not self._fits(_table_of(self._session, self._copy)):
                 raise type_mismatch([column.name for column in self._columns])
             with suppress(DefinitionsChanged):
                 return self._session.run_batch(planned, range(len(self._pending)), partial(self._run, planned))
+
+    def _fits(self, table: Table) -> bool:
+        """Whether the parsed rows fit the table after DDL. No lock delays another node's DDL on a node-local table."""
+        former = self._table.column_names
+        if table.kind is REPLICATED or table.id != self._table.id or table.column_names[: len(former)] != former:
+            return _columns_of(table, self._copy) == self._columns
+        return all(includes(table.column(old.name).type, old.type) for old in self._columns)
 
     def abort(self, reason: str) -> None:
         """Give it up: what was written is forgotten, and an open transaction has failed."""

@@ -122,7 +122,7 @@ def _attempt_again(
 ) -> Any:
     block.locks.lost(block.enter(), conflict)
     replay(block, conflict)
-    if not _is_current(block, planned):
+    if not is_current(block, planned):
         raise DefinitionsChanged
     return _attempt(block, planned, call, values)
 
@@ -171,7 +171,7 @@ def follow(block: TransactionBlock) -> None:
         replay(block, conflict)
 
 
-def _is_current(block: TransactionBlock, planned: PlannedStatement) -> bool:
+def is_current(block: TransactionBlock, planned: PlannedStatement) -> bool:
     """Whether a plan that has run can run again, because DDL has not changed its objects."""
     if planned.dictionary is block.dictionary():
         return True
@@ -190,7 +190,7 @@ def replay(block: TransactionBlock, conflict: ConflictError) -> None:
     entries = former.log
     if entries is None or block.locks.has_lost_locks:
         raise conflict
-    if any(entry is None or not _is_current(block, entry.planned) for entry in entries):
+    if any(entry is None or not is_current(block, entry.planned) for entry in entries):
         raise conflict
     transaction = block.start()
     transaction.former, transaction.began_at = former, former.began_at

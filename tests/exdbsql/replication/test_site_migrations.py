@@ -1,10 +1,12 @@
 """DDL of one node beside the rows and the open transactions of another."""
 
+import io
 import tracemalloc
 
 import pytest
 
 import exdbsql as exdb
+from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.engine.mvcc.disk.row_cache import cache_of
 from exdbsql.schema.base.steps import run_steps
 
@@ -63,13 +65,62 @@ def test_savepoints_and_a_rename(cluster, migrate, writer):
 )
 def test_ddl_during_a_statement(cluster, writer, statement):
     run(cluster.origin, "CREATE DISTRIBUTED TABLE child (id int PRIMARY KEY REFERENCES d ON DELETE CASCADE)")
-    cluster.leave()
-    run(cluster.origin, "ALTER TABLE d ADD n int DEFAULT 7")
-    pending = [cluster.come_back]
-    writer.create_function("meanwhile", [], "text", lambda: (pending and pending.pop()()) or "b")
+    apply_during_a_statement(cluster, writer, "ALTER TABLE d ADD n int DEFAULT 7")
     run(writer, f"INSERT INTO d VALUES (1, 'a'); INSERT INTO child VALUES (1); {statement}; COMMIT")
     expected = ([(1, "a", 7), (2, "b", 7)], [(1,)]) if statement.startswith("INSERT") else ([], [])
     assert (rows(cluster.away), rows(cluster.away, "TABLE child")) == expected
+
+
+def apply_during_a_statement(cluster, writer, ddl):
+    """The first call of ``meanwhile()`` applies the DDL. Return a list with an element for each call."""
+    cluster.leave()
+    run(cluster.origin, ddl)
+    calls = []
+
+    def meanwhile():
+        if not calls:
+            cluster.come_back()
+        calls.append(True)
+        return "b"
+
+    writer.create_function("meanwhile", [], "text", meanwhile)
+    return calls
+
+
+def test_ddl_on_another_table_repeats_no_statement(cluster, writer):
+    run(cluster.origin, "CREATE LOCAL TABLE other (id int PRIMARY KEY)")
+    calls = apply_during_a_statement(cluster, writer, "ALTER TABLE other ADD n int")
+    run(writer, "INSERT INTO other VALUES (1); INSERT INTO d VALUES (1, meanwhile()); COMMIT")
+    assert (len(calls), rows(cluster.away), rows(cluster.away, "TABLE other")) == (1, [(1, "b")], [(1, None)])
+
+
+def test_a_repeated_statement_reports_its_violation(cluster, writer):
+    apply_during_a_statement(cluster, writer, "ALTER TABLE d ADD n int")
+    with pytest.raises(exdb.IntegrityError):
+        run(writer, "INSERT INTO d VALUES (1, 'a'); INSERT INTO d VALUES (1, meanwhile())")
+
+
+def test_a_repeated_batch_has_its_effects_once(cluster, writer):
+    body = "BEGIN RAISE NOTICE 'row %', n; PERFORM pg_notify('c', random()::text); RETURN n; END"
+    cluster.origin.execute(f"CREATE FUNCTION loud(n int) RETURNS int LANGUAGE plpgsql AS $${body}$$")
+    apply_during_a_statement(cluster, writer, "ALTER TABLE d ADD n int")
+    writer.executemany("INSERT INTO d VALUES (loud(?), meanwhile())", ((n,) for n in (1, 2)))
+    assert len(writer.take_notices()) == 2
+    assert len(writer.session.block.locks.notifications.pending) == 2
+    assert rows(writer) == [(1, "b", None), (2, "b", None)]
+
+
+@pytest.mark.parametrize("is_inserting", [False, True])
+def test_copy_follows_ddl(cluster, writer, monkeypatch, is_inserting):
+    cluster.leave()
+    run(cluster.origin, "ALTER TABLE d ADD n int DEFAULT 7; ALTER TABLE d ALTER id TYPE bigint")
+    pending, step = [cluster.come_back], "_run" if is_inserting else "finish"
+    original = getattr(CopyIn, step)
+    monkeypatch.setattr(CopyIn, step, lambda *given: (pending and pending.pop()()) or original(*given))
+    writer.execute("INSERT INTO d VALUES (1, 'a')")
+    writer.cursor().copy_expert("COPY d FROM STDIN", io.StringIO("2\tb\n"))
+    writer.execute("COMMIT")
+    assert rows(cluster.away) == [(1, "a", 7), (2, "b", 7)]
 
 
 def test_a_writer_does_not_overwrite_a_row_of_the_altered_table(cluster, writer):
