@@ -25,7 +25,7 @@ LEADER_TIMEOUT_BEATS: Final = 5
 """A site has no leader after so many heartbeat intervals of silence."""
 
 DOUBT_BEATS: Final = 2
-"""After so many, a site stops relying on its advisory locks. The leader begins to revoke them half an interval later."""
+"""After so many, a site must confirm its advisory locks. The leader begins to revoke them half an interval later."""
 
 SLOWEST_BYTES_PER_MS: Final = 16
 """The rate that a site assumes for its link before it resends proposals."""
@@ -72,8 +72,15 @@ class Sites:
 
     def misses_leader(self) -> bool:
         """Whether this node is a site that its leader may soon count as `silent`."""
+        return self._has_not_heard_for(DOUBT_BEATS)
+
+    def awaits_heartbeat(self) -> bool:
+        """Whether this node is a site whose next heartbeat is due. Any thread may call this."""
+        return self._has_not_heard_for(1)
+
+    def _has_not_heard_for(self, beats: int) -> bool:
         c = self.core
-        return c.id in self.ids and c.now > c.heard_leader_ms + DOUBT_BEATS * c.config.site_heartbeat_ms
+        return c.id in self.ids and c.now > c.heard_leader_ms + beats * c.config.site_heartbeat_ms
 
     def unlinked(self) -> frozenset[int]:
         """The members to which this node is not meant to connect."""

@@ -8,6 +8,9 @@ A round trip to the current server ends the doubt. The statements of holders wai
 2. The node gets another server after more than `GRACE_S` of doubt. An earlier server may have given the lock away.
 3. The node has had no server for `ABANDON_S`.
 4. The node leaves its cluster or stops.
+
+A site notices a lost leader late. Its holders also wait while a heartbeat is due, so that they trust a replaced leader
+no longer than those of other nodes.
 """
 
 from collections.abc import Callable, Iterable
@@ -36,11 +39,13 @@ class AdvisoryWatch:
         holders: for each session that uses advisory locks, a function that ends it. It gets the cause in words.
     """
 
-    def __init__(self, node_id: int, service: LockService, now: Callable[[], float]) -> None:
+    def __init__(
+        self, node_id: int, service: LockService, now: Callable[[], float], awaits_heartbeat: Callable[[], bool]
+    ) -> None:
         self.holders: dict[Owner, Callable[[str], None]] = {}
         self._owner = (node_id, 0)  # sessions count from 1
         self._service = service
-        self._now = now
+        self._now, self._awaits_heartbeat = now, awaits_heartbeat
         self._epoch: Epoch | None = None
         self._round_trip: LockRequest | None = None
         self._is_in_doubt = True
@@ -52,7 +57,7 @@ class AdvisoryWatch:
     def is_certain(self) -> bool:
         """Whether the server is known to have the advisory locks of all sessions that were not ended."""
         is_current = self._now() - self._looked_at <= STALL_S and self._epoch == self._service.epoch
-        return is_current and not self._is_in_doubt
+        return is_current and not (self._is_in_doubt or self._awaits_heartbeat())
 
     def look(self, *, reaches_leader: bool) -> None:
         """Call this about ten times a second, and when the leader or a connection changes."""

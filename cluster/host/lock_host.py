@@ -35,7 +35,7 @@ class NodeLockHost:
         self.awaits_incarnation = False
         """Whether `follow` has left out a node that is starting."""
         self.service = LockService(self._core.id, self, weak)
-        self.advisory = AdvisoryWatch(self._core.id, self.service, self.now)
+        self.advisory = AdvisoryWatch(self._core.id, self.service, self.now, self._core.sites.awaits_heartbeat)
         ready_loop.proposals.submit_locked = self.submit
 
     def follow(self) -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from exdbsim.advisory_world import AdvisoryWatchWorld
+from exdbsim.advisory_world import AdvisoryWatchWorld, SiteAdvisoryWorld
 from exdbsim.checks import Violation
 
 WATCH = "exdbsql.cluster.host.advisory_watch"
@@ -32,3 +32,10 @@ def test_a_broken_rule_is_detected(monkeypatch, target, value, symptom, fault):
     monkeypatch.setattr(target, value)
     with pytest.raises(Violation, match=symptom):
         [AdvisoryWatchWorld(seed, only_fault=fault).run() for seed in range(50)]
+
+
+def test_a_site_trusts_a_replaced_leader_no_longer_than_other_nodes(monkeypatch):
+    SiteAdvisoryWorld(0).run()
+    monkeypatch.setattr("exdbsql.cluster.core.sites.Sites.awaits_heartbeat", lambda _: False)
+    with pytest.raises(Violation, match="acts without its lock"):
+        SiteAdvisoryWorld(0).run()

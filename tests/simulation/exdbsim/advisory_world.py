@@ -80,11 +80,11 @@ class Holder:
 class AdvisoryWatchWorld(LockWorld):
     timing = TIMING | {"election_ms": ELECTION_MS, "heartbeat_ms": 50}
 
-    def __init__(self, seed, trace=False, only_fault=None):
-        super().__init__(seed, trace)
+    def __init__(self, seed, trace=False, only_fault=None, ranks=(1, 1, 1)):
+        super().__init__(seed, trace, ranks=ranks)
         self.only_fault = only_fault
         self.holders, self.endings = [], 0
-        self.wakes_at = dict.fromkeys(range(3), 0)
+        self.wakes_at = dict.fromkeys(range(len(ranks)), 0)
         self.is_harmless = self.is_disturbed = False
 
     def equip(self, node):
@@ -221,3 +221,29 @@ class AdvisoryWatchWorld(LockWorld):
         self.crash(leader)
         self.run_until(self.now + self.rng.choice((100, 3000)))
         self.start(leader)
+
+
+class SiteAdvisoryWorld(AdvisoryWatchWorld):
+    """Node 3 is a site. Its link falls silent while the leader changes."""
+
+    def __init__(self, seed):
+        super().__init__(seed, ranks=(1, 1, 1, 0))
+
+    def settings(self, node):
+        return self.timing | {"hub_only": not node.rank}
+
+    def play_round(self, number):
+        *voters, site = self.nodes
+        self.require(self.all_ready, "the cluster does not recover")
+        self.holders = [Holder(self, site, number + 1, 0)]
+        self.require(lambda: self.holders[0].has_acted, "a free lock is not granted")
+        leader, successor, _ = sorted(voters, key=lambda node: node.replica.core.leader != node.id)
+        self.holders.append(Holder(self, successor, number + 2, 0))
+        self.run_until(self.now + self.rng.randrange(1000))
+        self.separate(site, voters)
+        self.relink(site, successor)
+        leader.replica.transfer_leadership(successor.id)
+        self.require(lambda: self.holders[0].is_over and self.holders[1].has_acted, "the site keeps its lock")
+        self.heal()
+        self.holders[1].close()
+        self.require(lambda: not self.locks(), "locks remain")

@@ -196,8 +196,8 @@ class Session:
 
 
 class LockWorld(World):
-    def __init__(self, seed, trace=False, **options):
-        super().__init__(seed, trace=trace, gentle=True, ranks=(1, 1, 1), **options)
+    def __init__(self, seed, trace=False, ranks=(1, 1, 1), **options):
+        super().__init__(seed, trace=trace, gentle=True, ranks=ranks, **options)
         self.hosts, self.committing, self.sessions = {}, {}, []
         self.is_strict = False
 
