@@ -27,7 +27,7 @@ class Ledger(NamedTuple):
     Attributes:
         cluster: the ID of the cluster that handled the latest request, or 0.
         resets: the number of resets.
-        reset_by: the node that made the latest reset.
+        reset_by: the node that made the latest reset, or -1 if it could not go back to the new value.
         reset_to: the next value according to that reset.
         is_owed: whether that node has yet to get the first range after the reset.
         free: values before the sequence's position that no other node holds.

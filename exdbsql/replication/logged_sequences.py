@@ -136,7 +136,7 @@ def _return(engine: Engine, sequence_id: int, arguments: list[Any]) -> None:
 def _set(engine: Engine, node_id: int | None, arguments: list[Any]) -> None:
     engine.sequences.set(*arguments)
     if node_id is not None and (sequence := engine.dictionary.sequence_by_id(arguments[0])) is not None:
-        note_reset(engine.sequences, sequence, node_id)
+        note_reset(engine.sequences, engine.dictionary, sequence, node_id)
 
 
 def _grant(engine: Engine, node_id: int, requests: list[RangeRequest]) -> Part:
@@ -151,4 +151,4 @@ def note_ddl(engine: Engine, node_id: int, before: Dictionary, versions: Mapping
     created = {new.id for old, new in changed_sequences(before, engine.dictionary) if new and old is None}
     restarted = {one for one, version in versions.items() if engine.sequences.version(one) != version}
     for sequence in filter(None, map(engine.dictionary.sequence_by_id, created | restarted)):
-        note_reset(engine.sequences, sequence, node_id)
+        note_reset(engine.sequences, engine.dictionary, sequence, node_id)

@@ -30,7 +30,7 @@ def test_sequences_during_a_rolling_upgrade(tmp_path):
 
 
 @pytest.mark.slow
-def test_ranges_begin_when_the_last_node_is_upgraded(tmp_path):
+def test_ranges_begin_when_the_upgrade_is_activated(tmp_path):
     def insert(node):
         with cluster.connect_consistent(node) as con:
             return con.execute(INSERT).fetchone()[0]
@@ -39,5 +39,8 @@ def test_ranges_begin_when_the_last_node_is_upgraded(tmp_path):
     with released.running(tmp_path, schema, is_disk=True, upgraded=(1, 2)) as cluster:
         assert [insert(node) for node in (1, 0, 2)] == [1, 33, 65]
         cluster.upgrade(0)
+        assert [insert(node) for node in (1, 0, 2)] == [2, 97, 66]
+        with cluster.connect_consistent(0) as con:
+            con.execute("ALTER CLUSTER UPGRADE")
         eventually(lambda: insert(1) > 10**7 and insert(2) > 10**7, "the nodes have ranges")
         assert sorted(insert(node) // 10**7 for node in range(3)) == [0, 1, 2]

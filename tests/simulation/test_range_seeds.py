@@ -49,7 +49,7 @@ BROKEN = {
         "twice|precedes",
     ),
     "moves back before holdings": (grants, "_move_past", lambda *_: None, "twice"),
-    "grants held values": (grants, "_first_gap", lambda _, __, at, step: range(at, at + 99 * step, step), "twice"),
+    "grants held values": (grants, "_free_from", lambda _, __, at, step: range(at, at + 99 * step, step), "twice"),
     "skips no margin": (RangedSequence, "margin", lambda *_: 0, "twice"),
     "loses ledgers": (snapshot_import, "ledger_from_wire", lambda _: grants.NEW_LEDGER, "twice|differ|precedes"),
 }

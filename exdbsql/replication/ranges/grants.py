@@ -2,7 +2,8 @@
 
 1. A range is taken at the sequence's position, like a block.
 2. A reset never leaves the position before a range that a node holds, because that node may be offline.
-3. The node that made a reset gets the first range after it. That range skips the holdings of the other nodes.
+3. The node that made a reset gets a range that starts at the new value. If another node holds that value, no node goes
+   back. The exception is a restart of a sequence that fills only LOCAL tables, whose rows never meet.
 4. The first request after a restore or a forced recovery skips a margin, because grants may have been lost.
 """
 
@@ -12,7 +13,9 @@ from typing import Any, Final, NamedTuple
 from exdbsql.engine.txn.sequence_ledger import Holding, Interval, Ledger
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.replication.ranges.intervals import ends, fitted, interval_of, step_past, through
+from exdbsql.replication.ranges.sizes import fills_only_local_tables
 from exdbsql.schema.errors import DataError, ProtocolError
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Sequence
 
 SEQUENCE_RANGES: Final = 3
@@ -21,6 +24,7 @@ SEQUENCE_RANGES: Final = 3
 RANGES: Final = "ranges"
 NEW_LEDGER: Final = Ledger()
 NO_HOLDING: Final = Holding()
+_NO_NODE: Final = -1
 
 
 class RangeRequest(NamedTuple):
@@ -112,21 +116,28 @@ def _move_past(values: SequenceValues, sequence: Sequence, intervals: tuple[Inte
         values.set(sequence.id, upcoming, step)
 
 
-def note_reset(values: SequenceValues, sequence: Sequence, node_id: int) -> None:
+def note_reset(values: SequenceValues, dictionary: Dictionary, sequence: Sequence, node_id: int) -> None:
     """Apply rules 2 and 3 after a node has created, set or restarted a sequence."""
-    ledger, first = values.ledgers.get(sequence.id, NEW_LEDGER), upcoming_of(values, sequence)
-    _move_past(values, sequence, tuple(one for holding in ledger.holdings.values() for one in holding.intervals))
-    free = _first_gap(ledger, node_id, first, sequence.increment)
+    ledger, first, step = values.ledgers.get(sequence.id, NEW_LEDGER), upcoming_of(values, sequence), sequence.increment
+    held = [(one, holder) for holder, holding in ledger.holdings.items() for one in holding.intervals]
+    _move_past(values, sequence, tuple(one for one, _ in held))
+    free = _free_from(held, node_id, first, step)
+    if free is None and first == sequence.start and fills_only_local_tables(dictionary, sequence):
+        free = range(first, upcoming_of(values, sequence), step)
     values.ledgers[sequence.id] = ledger._replace(
-        resets=ledger.resets + 1, reset_by=node_id, reset_to=first, is_owed=True, free=free
+        resets=ledger.resets + 1,
+        reset_by=_NO_NODE if free is None else node_id,
+        reset_to=first,
+        is_owed=free is not None,
+        free=free or range(0),
     )
 
 
-def _first_gap(ledger: Ledger, node_id: int, first: int, step: int) -> range:
-    """The first values from `first` on that no other node holds. It is empty if they follow all holdings."""
-    held = [(ends(one, step), holder) for holder, holding in ledger.holdings.items() for one in holding.intervals]
-    for (start, last), holder in sorted(held, reverse=step < 0):
-        if gap := (through(first, last, step) if holder == node_id else range(first, start, step)):
-            return gap
-        first = step_past(first, last, step)
+def _free_from(held: list[tuple[Interval, int]], node_id: int, first: int, step: int) -> range | None:
+    """The values from `first` on that a node may use: empty after all holdings, and None within another node's."""
+    own = [(one, holder) for one, holder in held if holder == node_id and one[0] <= first <= one[1]]
+    for interval, holder in own or sorted(held, reverse=step < 0):
+        start, last = ends(interval, step)
+        if rest := through(first, last, step):
+            return rest if holder == node_id else range(first, start, step) or None
     return range(0)

@@ -110,8 +110,9 @@ class RangeKeeper:
             self._own.save()
             if not (status.ready and (status.cluster, status.incarnation) == self._synchronised_as):
                 return False
+            if node.feature_level < SEQUENCE_RANGES:  # A restart alone must not make an upgrade permanent.
+                return False
             node.require_quorum()
-            node.require_level(SEQUENCE_RANGES, "a sequence range")
             while self._send_requests():
                 pass
         except Error as error:

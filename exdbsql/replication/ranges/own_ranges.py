@@ -152,8 +152,7 @@ class OwnRanges:
             upcoming = free.start
         elif not has_more:
             return 0
-        size = ranged.size(upcoming, is_durable=self._disk is not None)
-        return size if 2 * stock.left < size else 0
+        return ranged.wanted(upcoming, stock.left, is_durable=self._disk is not None)
 
     def _save(self) -> None:
         if self._disk is not None:

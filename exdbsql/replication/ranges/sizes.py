@@ -13,11 +13,15 @@ from exdbsql.replication.ranges.intervals import ends
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import referenced_relations
-from exdbsql.schema.model.table import REPLICATED, Column, Sequence, Table
+from exdbsql.schema.model.table import REPLICATED, Column, Sequence, Table, TableKind
 
 LARGEST_RANGE: Final = 10**10
 """Lasts three years at 100 values a second. 900,000 such ranges fit below 2**53."""
 
+FIRST_RANGE: Final = 10**7
+"""Limits a node's first range while such ranges fit an integer, because programs store bigint keys in integers."""
+
+_FIRST_RANGES_END: Final = 2**31 - FIRST_RANGE
 _DURABLE_SHARE: Final = 128
 _MEMORY_SHARE: Final = 4096
 """An in-memory node loses its range at each restart."""
@@ -47,6 +51,15 @@ class RangedSequence(NamedTuple):
         share = self._left(upcoming) // (_DURABLE_SHARE if is_durable else _MEMORY_SHARE)
         return max(BLOCK, _rounded(min(share, self.largest)))
 
+    def wanted(self, upcoming: int, left: int, *, is_durable: bool) -> int:
+        """The size of the next range of a node that has `left` values, or 0 if these suffice."""
+        size = first = self.size(upcoming, is_durable=is_durable)
+        if abs(upcoming) < _FIRST_RANGES_END:
+            first = min(size, max(BLOCK, FIRST_RANGE // abs(self.sequence.increment)))
+        if 2 * left >= first:
+            return 0
+        return size if left else first
+
     def margin(self, upcoming: int) -> int:
         """The number of values to skip because a lost part of the log may have granted them."""
         return _rounded(min(self._left(upcoming) // _MARGIN_SHARE, self.largest * _MARGIN_RANGES))
@@ -75,6 +88,11 @@ def ranged_sequences(dictionary: Dictionary) -> dict[int, RangedSequence]:
         if any(table.kind is not REPLICATED for table, _ in columns)
         and (sequence.maximum - sequence.minimum) // abs(sequence.increment) >= BLOCK * _DURABLE_SHARE
     }
+
+
+def fills_only_local_tables(dictionary: Dictionary, sequence: Sequence) -> bool:
+    """Whether the keys that different nodes take from a sequence never meet in one table."""
+    return {table.kind for one, table, _ in _uses(dictionary) if one.id == sequence.id} == {TableKind.LOCAL}
 
 
 def _uses(dictionary: Dictionary) -> Iterator[tuple[Sequence, Table, Column]]:

@@ -6,7 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.replication.ranges.range_file import NAME, RangeFile
-from exdbsql.replication.ranges.sizes import LARGEST_RANGE, ranged_sequences
+from exdbsql.replication.ranges.sizes import FIRST_RANGE, LARGEST_RANGE, ranged_sequences
 from exdbsql.replication.ranges.stock import stock_from_wire
 from waiting import eventually
 
@@ -81,7 +81,7 @@ def test_a_site_that_has_never_inserted_has_keys_offline_and_detached(made):
     keys += insert(made, 1) + run(made, 1, "SET sequence_allocation = ordered", "SELECT nextval('t_id_seq')")
     run(made, 1, "ALTER CLUSTER DETACH")
     keys += insert(made, 1)
-    assert keys == list(range(LARGEST_RANGE + 1, LARGEST_RANGE + 304))
+    assert keys == list(range(FIRST_RANGE + 1, FIRST_RANGE + 304))
 
 
 def test_a_copied_a_damaged_and_a_wiped_directory(made, tmp_path):
@@ -105,20 +105,46 @@ def test_a_copied_a_damaged_and_a_wiped_directory(made, tmp_path):
     made.start(1)
     made.ready()
     keys += insert(made, 1)
-    assert [(key - 1) / LARGEST_RANGE for key in keys] == [1, 1.5, 2, 3]
+    assert [(key - 1) / FIRST_RANGE for key in keys] == [1, 1.5, 2, 3]
 
 
 def test_setval_and_restart(made):
-    assert insert(made, 0) + insert(made, 1) == [1, LARGEST_RANGE + 1]
-    assert run(made, 0, "SELECT last_value FROM t_id_seq") == [2 * LARGEST_RANGE]
+    assert insert(made, 0) + insert(made, 1) == [1, FIRST_RANGE + 1]
+    assert run(made, 0, "SELECT last_value FROM t_id_seq") == [2 * FIRST_RANGE]
     everywhere(made, 0, "SELECT setval('t_id_seq', 100)")
-    assert insert(made, 0) + insert(made, 1) == [101, LARGEST_RANGE + 2]
+    assert insert(made, 0) + insert(made, 1) == [101, FIRST_RANGE + 2]
     everywhere(made, 0, "TRUNCATE t RESTART IDENTITY")
-    assert insert(made, 0) + insert(made, 1) == [1, LARGEST_RANGE + 3]
+    assert insert(made, 0) + insert(made, 1) == [1, FIRST_RANGE + 3]
     everywhere(made, 0, "GATHER t FROM 1", "SELECT setval('t_id_seq', max(id)) FROM t")
-    assert insert(made, 0) + insert(made, 1) == [2 * LARGEST_RANGE + 1, LARGEST_RANGE + 4]
+    assert insert(made, 0) + insert(made, 1) == [2 * FIRST_RANGE + 1, FIRST_RANGE + 4]
     everywhere(made, 1, f"ALTER SEQUENCE t_id_seq RESTART {10**12}")
     assert insert(made, 0) + insert(made, 1) == [10**12 + LARGEST_RANGE, 10**12]
+
+
+@pytest.mark.parametrize("reset", ["SELECT setval('t_id_seq', 500)", "ALTER SEQUENCE t_id_seq RESTART"])
+def test_a_reset_into_the_range_of_another_node_repeats_no_key(made, reset):
+    assert insert(made, 1) == [FIRST_RANGE + 1]
+    everywhere(made, 1, reset)
+    assert insert(made, 1) == [FIRST_RANGE + 2]
+
+
+def test_a_local_table_restarts_on_any_node(made):
+    everywhere(made, 0, "CREATE LOCAL TABLE l (id serial PRIMARY KEY, v int)")
+    assert insert(made, 0, "l") + insert(made, 1, "l") == [1, FIRST_RANGE + 1]
+    for next_on_hub in (2, 3):
+        everywhere(made, 1, "TRUNCATE l RESTART IDENTITY")
+        assert insert(made, 0, "l") + insert(made, 1, "l") == [next_on_hub, 1]
+
+
+def test_the_first_bigint_keys_fit_a_later_integer_column(made):
+    everywhere(made, 0, "CREATE DISTRIBUTED TABLE child (parent int REFERENCES t)")
+    assert insert(made, 1) == run(made, 1, "INSERT INTO child SELECT id FROM t RETURNING parent")
+
+
+def test_all_nodes_get_large_ranges_when_one_has_used_half_of_its_first(made):
+    everywhere(made, 1, f"SELECT setval('t_id_seq', {FIRST_RANGE * 3 // 4})")
+    for node in (0, 1):
+        await_saved(made, node, values=LARGEST_RANGE)
 
 
 def test_early_renewal_and_a_wider_type(made):
