@@ -242,9 +242,22 @@ def check_the_hub(chain):
 
 
 def stored_dots(chain, site):
-    """The numbers of row versions and tombstones of a stopped site."""
-    with closing(open_configured(load_config(chain.node_folders[site] / "node.toml"))) as database:
+    """Stop a site, and count its row versions and tombstones."""
+    assert chain.terminate(site) == 0
+    config = load_config(chain.node_folders[site] / "node.toml")
+    with within(site_network.namespace_of(site)), closing(open_configured(config)) as database:
         return {name: len(database.engine.exchange._dots(name)[1].items()) for name in ("reading", "price")}
+
+
+def check_dots(chain, site):
+    """The site has one dot for each of its rows. It runs again if the periodic sweep of tombstones was still due."""
+    [(prices,)] = chain.run(HUB, f"SELECT count(*) FROM price WHERE site = {site}")
+    deadline = time.monotonic() + 60
+    while (dots := stored_dots(chain, site)) != {"reading": 0, "price": prices}:
+        assert time.monotonic() < deadline, dots
+        chain.start(site)
+        chain.wait_ready(site)
+        time.sleep(15)
 
 
 @pytest.mark.parametrize(
@@ -272,11 +285,9 @@ def test_the_hub_gets_every_reading_once_and_the_sites_stay_small(tmp_path, vote
                 chain.wait_for_eviction(site)
                 chain.wait_for(site, lambda site=site: chain.folder_bytes(site) < FOLDER_LIMIT)
             check_the_hub(chain)
-            prices = dict(chain.run(HUB, "SELECT site, count(*) FROM price GROUP BY site"))
+            for site in chain.sites:
+                check_dots(chain, site)
         finally:
             chain.stop()
-        for site in chain.sites:
-            with within(site_network.namespace_of(site)):
-                assert stored_dots(chain, site) == {"reading": 0, "price": prices[site]}
     assert not router.between_sites
     assert not [log for node in chain.nodes if "Traceback" in (log := chain.log(node, 100_000))]
