@@ -31,6 +31,7 @@ from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.replication.cluster_seed import ClusterSeed
 from exdbsql.replication.exchange_store import ClusterExchangeStore
+from exdbsql.replication.joining import packed_definitions
 from exdbsql.replication.logged_sequences import ReplicatedSequences
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
@@ -370,6 +371,7 @@ def join_cluster(
         disk=storage,
         synchronised=synchronised,
         diverged=replication.diverged,
+        definitions=lambda: packed_definitions(engine),
         first_command=None if seed is None else lambda: seed.pending_command(engine),
         restored=None if staged is None else staged.replicated_state(params),
         peer_service=replication.sql_addresses,

@@ -180,4 +180,7 @@ def _common(vector: Vector, own: Vector) -> Vector:
 
 
 def _adds_knowledge(piece: TableShipment, known: Vector) -> bool:
-    return not Knowledge.of(piece.vector).held <= Knowledge.of(known).under(piece.row_filter)
+    """A target must also hear of evicted changes that it has missed, so that it reports them."""
+    own, theirs = Knowledge.of(piece.vector), Knowledge.of(known)
+    has_missed = any(counter > theirs.bound.get(origin, 0) for origin, counter in own.evicted.items())
+    return has_missed or not own.held <= theirs.under(piece.row_filter)

@@ -6,11 +6,12 @@ term, vote and log, as after a partition, provided that its state machine has mi
 quorum has continued without it, and it returns through diskless recovery.
 
 Replicated rows are kept until the cluster replaces them (cluster/replica/machine.py). Joining a different cluster
-requires consent, because no other node may have these rows.
+requires consent, because no other node may have these rows. An absent member must also name that cluster's ID.
 """
 
 from collections.abc import Callable, Sequence
 
+from exdbsql.cluster.core.phases import HALTED
 from exdbsql.cluster.host.incarnations import RuntimeFactory, usable
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.host.runtime import Runtime
@@ -41,6 +42,7 @@ class Attachment:
         self._runtimes = runtimes
         self._first_state = first_state
         self._left_cluster = 0
+        self._has_lost_commits = False  # this node has commits that its cluster has lost
         listener.join_anew = self._join_anew
 
     def begin_anew(self, before_replacing: Callable[[bool], None] = lambda another: None) -> None:
@@ -86,6 +88,7 @@ class Attachment:
         before_replacing: Callable[[bool], None],
         *,
         takes_another: bool = False,
+        cluster_id: int = 0,
     ) -> None:
         """Begin a new incarnation; see ``ClusterNode.attach``.
 
@@ -100,7 +103,7 @@ class Attachment:
             runtimes = self._runtimes
             before, runtimes.params = runtimes.params, params or runtimes.params
             try:
-                self._begin_incarnation(before_replacing, takes_another=takes_another)
+                self._begin_incarnation(before_replacing, cluster_id, takes_another=takes_another)
             except Error as error:
                 runtimes.params = before
                 request.settle(error)
@@ -111,7 +114,9 @@ class Attachment:
         if isinstance(result, Error):
             raise result
 
-    def _begin_incarnation(self, before_replacing: Callable[[bool], None], *, takes_another: bool) -> None:
+    def _begin_incarnation(
+        self, before_replacing: Callable[[bool], None], cluster_id: int, *, takes_another: bool
+    ) -> None:
         listener, former = self._listener, self._listener.runtime
         if not listener.is_detached:
             raise ClusterError(f"node {former.node_id} is attached already")
@@ -119,7 +124,11 @@ class Attachment:
         # to go on from then, and whoever wants the rows here saved has to be asked again.
         goes_on = not former.departure.seen_off and former.replica.can_come_back and self._machine.holds_its_log
         founds = takes_another or (False if self._left_cluster else None)  # a new one would be refused once it is there
-        if former.status.divergence is not None:
+        self._has_lost_commits |= former.status.phase == HALTED and former.status.divergence is None
+        if cluster_id not in (0, former.status.cluster):
+            self._left_cluster, goes_on = former.status.cluster or self._left_cluster or former.left_cluster, False
+            self._runtimes.abandon_cluster()
+        if cluster_id or former.status.divergence is not None:
             founds = False  # an empty cluster is no repair
         runtime = self._runtimes.begin(listener.note_change, former if goes_on else None, founds=founds)
         if goes_on:
@@ -134,8 +143,10 @@ class Attachment:
 
             def check() -> None:
                 left, now = self._left_cluster, runtime.replica.core.cluster
-                before_replacing(left not in (0, now))
-                self._left_cluster = 0
+                if cluster_id not in (0, now):
+                    raise ClusterError(f"cluster {now:016x} has answered instead of {cluster_id:016x}")
+                before_replacing(left not in (0, now) or self._has_lost_commits)
+                self._left_cluster, self._has_lost_commits = 0, False
 
             self._machine.begin_anew(self._first_state, check)
         if runtime.params is former.params or runtime.params.window is None:

@@ -23,6 +23,7 @@ class HostedMachine(CountedMachine):
         is_brief: tells whether a command takes time only in proportion to its size.
         is_locked: tells whether another thread holds the lock that a command needs.
         diverged: called when the state must no longer be served.
+        definitions: encodes the current definitions.
         is_working: a thread is changing the state for the strand.
     """
 
@@ -31,6 +32,7 @@ class HostedMachine(CountedMachine):
     is_brief: Callable[[bytes], bool] = staticmethod(lambda command: True)
     is_locked: Callable[[], bool] = staticmethod(lambda: False)
     diverged: Callable[[], None] = staticmethod(lambda: None)
+    definitions: Callable[[], bytes] = staticmethod(lambda: b"")
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
         """Apply one committed command."""

@@ -73,6 +73,10 @@ class RuntimeFactory:
             runtime.peer_calls.service = self._peer_service
         return runtime
 
+    def abandon_cluster(self) -> None:
+        """Record that the node has left its cluster, although no quorum has removed it."""
+        self._marker_file.leave()
+
     def _read_disk(self) -> Saved | None:
         """What the node's first incarnation in a cluster begins with.
 

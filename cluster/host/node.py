@@ -93,6 +93,7 @@ class ClusterNode:
         synchronised: called in the listener's thread whenever the node looks at its status and is a synchronised member
             of a quorum, the first time before `wait_ready` returns. An Error that it raises ends the node.
         diverged: called when the replicated state must not be served until the next call of `synchronised`.
+        definitions: encodes the current definitions for a node of another cluster that wants to join.
         first_command: gives a command that must be applied before the node is ready, or None once it has been. Several
             nodes may propose theirs, so the state machine must reject all but the first.
         restored: the state from a backup with which an in-memory node starts.
@@ -125,6 +126,7 @@ class ClusterNode:
         disk: LogDisk | None = None,
         synchronised: Callable[[], object] = lambda: None,
         diverged: Callable[[], None] = lambda: None,
+        definitions: Callable[[], bytes] = bytes,
         first_command: Callable[[], bytes | None] | None = None,
         restored: Saved | None = None,
         peer_service: PeerService | None = None,
@@ -133,7 +135,7 @@ class ClusterNode:
         params = usable(params)
         self.node_id = params.nodeId
         self._machine = HostedMachine(params.nodeId, state_machine, synchronised, first_command, sequences)
-        self._machine.diverged = diverged
+        self._machine.diverged, self._machine.definitions = diverged, definitions
         self._runtimes = RuntimeFactory(
             params,
             self._machine,
@@ -163,6 +165,11 @@ class ClusterNode:
     @property
     def _runtime(self) -> Runtime:
         return self._listener.runtime
+
+    @property
+    def params(self) -> ClusterParams:
+        """The parameters with which the node attaches."""
+        return self._runtimes.params
 
     def begin_anew(self, before_replacing: Callable[[bool], None]) -> None:
         """Before `listen()`, mark the local rows as belonging to no log, because the node was detached when it stopped.
@@ -550,6 +557,7 @@ class ClusterNode:
         before_replacing: Callable[[bool], None] = refuse_another_cluster,
         *,
         takes_another: bool = False,
+        cluster_id: int = 0,
     ) -> None:
         """Join the cluster again and wait until this node is synchronised; its replicated tables become the cluster's.
 
@@ -560,6 +568,7 @@ class ClusterNode:
                 the cluster's, with whether that is another cluster than the one it left. An Error that it raises is
                 raised by this call, and the node is detached as before. By default another cluster is refused.
             takes_another: it does not refuse another one, so this node may found one with others that wait.
+            cluster_id: join only this cluster, and give up a membership of any other.
 
         Raises:
             InvalidParameterError: `params` are for another node id.
@@ -568,7 +577,7 @@ class ClusterNode:
         if params is not None and params.nodeId != self.node_id:
             raise wrong("nodeId", f"{params.nodeId} is not the id of this node, {self.node_id}")
         former = self._runtimes.params
-        self._attachment.attach(params, timeout, before_replacing, takes_another=takes_another)
+        self._attachment.attach(params, timeout, before_replacing, takes_another=takes_another, cluster_id=cluster_id)
         self._trace_if_told()
         try:
             self.wait_ready(timeout)

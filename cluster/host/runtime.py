@@ -499,6 +499,10 @@ class Runtime:
                 self.proposal_timeout.quorum_changed(has_quorum)
             case core_ready.Refused(reason, text):
                 self.finish(_refused(reason, text))
+            case core_ready.Diverged(text) if self.replica.config.hub_only:  # it must go on collecting rows
+                cause = "The hub may have started from an older copy of its directory"
+                log.error("node %d leaves its cluster: %s. %s; see ALTER CLUSTER JOIN", self.node_id, text, cause)
+                self.departure.step_out()
             case core_ready.Diverged(text):
                 self.finish(
                     ClusterError(text, hint="This node keeps its data. Its log has diverged from the cluster's log.")
@@ -604,6 +608,10 @@ class Runtime:
         status = self.replica.status()
         members: list[Any] = [list(member) for member in status.members]
         return [MEMBERS, self.node_id, status.cluster, members]
+
+    def definitions(self) -> bytes | None:
+        """The encoded definitions for a discovery, or None if they may be outdated."""
+        return self._machine.definitions() if self.status.ready else None
 
     # ---- what the exchange coordinator, and waiting for all nodes, need ----
 

@@ -217,6 +217,8 @@ class Applier:
         else:
             self._machine.restore(rest)
         known, (self.duplicates, self.agreements) = self.agreements.verdicts, made
+        if not self.detached:
+            self._pass_level()  # statements depend on it before the next command is applied
         verdicts = self.agreements.verdicts.items()
         self.passed += [VerdictReached(operation, commit) for operation, commit in verdicts if operation not in known]
         self.applied_term = term

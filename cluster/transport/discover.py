@@ -21,11 +21,15 @@ from exdbsql.schema.errors import ClusterError, ProtocolError
 
 @dataclass(frozen=True, slots=True)
 class Discovery:
-    """An answer: who gave it, the cluster's id (0: the node is in none yet), and the members, in order of id."""
+    """An answer: who gave it, the cluster's id (0: the node is in none yet), and the members, in order of id.
+
+    `definitions` are sent on request by a ready node, and only to a caller with the cluster secret if one is required.
+    """
 
     node_id: int
     cluster: int
     members: tuple[NodeInfo, ...]
+    definitions: bytes | None = None
 
 
 def discover(
@@ -42,7 +46,12 @@ def discover(
 
 
 def ask_who_is_there(
-    addr: str, timeout_ms: int = 2000, ssl_params: SslParameters | None = None, secret: str | None = None
+    addr: str,
+    timeout_ms: int = 2000,
+    ssl_params: SslParameters | None = None,
+    secret: str | None = None,
+    *,
+    with_definitions: bool = False,
 ) -> Discovery:
     """Like :func:`discover`, with the id of the node that answered, and its cluster's."""
     check_int("timeout", timeout_ms, 1, 3_600_000)
@@ -52,7 +61,7 @@ def ask_who_is_there(
         with _connected(addr, timeout_ms / 1000, ssl_params) as sock:
             if secret is not None:
                 _prove(sock, secret, deadline, addr)
-            sock.sendall(encode_frame([DISCOVER]))
+            sock.sendall(encode_frame([DISCOVER, True] if with_definitions else [DISCOVER]))
             return _read_members(_first_frame(sock, deadline, addr))
     except OSError as error:
         raise ClusterError(
@@ -122,8 +131,9 @@ def _no_cluster_port(addr: str, why: str) -> ProtocolError:
 
 def _read_members(frame: Frame) -> Discovery:
     try:
-        kind, node_id, cluster, entries = frame
-        if kind != MEMBERS or type(node_id) is not int or type(cluster) is not int:
+        kind, node_id, cluster, entries, *rest = frame
+        definitions = rest.pop() if rest and type(rest[-1]) is bytes else None
+        if kind != MEMBERS or type(node_id) is not int or type(cluster) is not int or rest:
             raise ValueError("unexpected reply to the discovery request")
         members = []
         for member_id, where, rank in entries:
@@ -132,4 +142,4 @@ def _read_members(frame: Frame) -> Discovery:
             members.append(NodeInfo(member_id, where, rank))
     except (ValueError, TypeError) as error:
         raise ProtocolError(f"a list of members is malformed: {error}") from None
-    return Discovery(node_id, cluster, tuple(sorted(members, key=lambda member: member.node_id)))
+    return Discovery(node_id, cluster, tuple(sorted(members, key=lambda member: member.node_id)), definitions)

@@ -53,7 +53,8 @@ LONGEST_DICTIONARY: Final = HANDSHAKE_LIMIT - 64 * 1024
 """Bytes of the dictionary that a node starts with; the rest of a hello is small."""
 
 ANOTHER_CLUSTER: Final = (
-    "Correct the addresses. To abandon the node's former cluster, start the node with an empty state folder."
+    "Correct the addresses. To abandon the node's former cluster, start the node with an empty state folder. "
+    "A running node can keep its LOCAL and DISTRIBUTED rows with ALTER CLUSTER JOIN."
 )
 """What to do about a node that comes with another cluster's marker."""
 

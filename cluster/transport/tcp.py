@@ -117,6 +117,10 @@ class TransportOwner(Protocol):
         """The MEMBERS frame that answers a discovery request."""
         ...
 
+    def definitions(self) -> bytes | None:
+        """The cluster's encoded definitions, or None if this node is not ready."""
+        ...
+
 
 class TcpTransport:
     """One node's connections to its peers. Created and used in a running event loop.
@@ -465,9 +469,15 @@ class TcpTransport:
         elif not self._is_authorized(link, frame[0]):
             self._refuse_secret(link, "requires the cluster secret")
         elif frame[0] == DISCOVER:
-            link.send_last(self._owner.members_frame())
+            self._answer_discovery(link, wants_definitions=len(frame) > 1)
         else:
             self._greeted(link, frame)
+
+    def _answer_discovery(self, link: Link, *, wants_definitions: bool) -> None:
+        is_trusted = not self._requires_secret or (link.proof is not None and link.proof.is_complete)
+        definitions = self._owner.definitions() if wants_definitions and is_trusted else None
+        members = self._owner.members_frame()
+        link.send_last(members if definitions is None else [*members, definitions])
 
     def link_closed(self, link: Link) -> None:
         """A connection is gone."""
@@ -563,6 +573,7 @@ class TcpTransport:
 
     def _take_refusal(self, link: Link, refusal: Refusal) -> None:
         link.abort()
+        self._strangers.pop(link, None)  # The end of the connection must not be reported in place of the refusal.
         peer = self._peer(link.node_id)
         if refusal.reason == "secret" or (link.proof is not None and not link.proof.is_complete):
             # An unauthenticated refusal must not stop this node.

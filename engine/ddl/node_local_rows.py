@@ -74,19 +74,7 @@ def successors(
     stores: Collection[TableStore], before: Dictionary, made: Dictionary, version: int
 ) -> tuple[dict[int, Successor], list[DoubtfulRows]]:
     """Convert node-local tables of `before`. Return them by their ids in `made`, and the rows to report."""
-    layouts = {store: before.layouts.of(store.definition) for store in stores}
-    is_exact = is_recorded(before, made)
-    matches = {
-        store: match
-        for store, layout in layouts.items()
-        if (match := _by_layout(store.definition, layout, made, [store.definition.id], is_exact))
-    }
-    taken = {match.table.id for match in matches.values()}
-    dropped = {one for one in stores if one not in matches and layouts[one].revisions[0] in made.layouts.dropped}
-    for store in (one for one in stores if one not in matches and one not in dropped):
-        match = _by_name(before, store.definition, made, assumed_table(before, store.definition, made))
-        if match is not None and match.table.id not in taken:
-            matches[store] = match
+    matches, dropped = match_tables(stores, before, made)
     found = {}
     for store, match in matches.items():
         try:
@@ -106,6 +94,27 @@ def successors(
     for store in (one for one in stores if one in dropped or one in exact):
         doubtful += dropped_rows(store, before, exact.get(store), made)
     return found, doubtful
+
+
+@in_own_context
+def match_tables(
+    stores: Collection[TableStore], before: Dictionary, made: Dictionary
+) -> tuple[dict[TableStore, Match], set[TableStore]]:
+    """Return the match of each table that has one in `made`, and the tables that recorded DDL has dropped."""
+    layouts = {store: before.layouts.of(store.definition) for store in stores}
+    is_exact = is_recorded(before, made)
+    matches = {
+        store: match
+        for store, layout in layouts.items()
+        if (match := _by_layout(store.definition, layout, made, [store.definition.id], is_exact))
+    }
+    taken = {match.table.id for match in matches.values()}
+    dropped = {one for one in stores if one not in matches and layouts[one].revisions[0] in made.layouts.dropped}
+    for store in (one for one in stores if one not in matches and one not in dropped):
+        match = _by_name(before, store.definition, made, assumed_table(before, store.definition, made))
+        if match is not None and match.table.id not in taken:
+            matches[store] = match
+    return matches, dropped
 
 
 def is_recorded(before: Dictionary, made: Dictionary) -> bool:

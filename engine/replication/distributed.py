@@ -32,6 +32,7 @@ from exdbsql.engine.replication.exchange_checks import check_constraints, reserv
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.filter_cache import FilterCache
 from exdbsql.engine.replication.installation import Installation
+from exdbsql.engine.replication.missed_changes import report_missed
 from exdbsql.engine.replication.pieces import cost_of
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange, piece_from_wire
 from exdbsql.engine.replication.row_merge import RowMerge, altered_table
@@ -236,6 +237,9 @@ class Exchange:
         if not commit:
             yield from self._abort(operation, pending)
             return
+        for one in pending.live():
+            if one.evicted_unheard:
+                report_missed(one.store.name, one.evicted_unheard - one.gained.received)
         was_kept = pending.is_kept
         try:
             installation = yield from self._locked(self._commit(operation, pending))

@@ -23,6 +23,7 @@ from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.rebuilds import RowChange, loses_key, moved_writes
 from exdbsql.engine.txn.write_set import key_from_wire, rows_by_key
+from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.hybrid_clock import FIRST_TIMESTAMP, next_counter
 from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap
@@ -50,6 +51,7 @@ class Incoming:
         settled: the number of dots that are SETTLED_HERE.
         needs_timestamps: whether those dots become timestamps (resolution.py). A restart may forget it.
         conflicts: the losing rows.
+        evicted_unheard: see missed_changes.py. A restart forgets it.
         size: the estimated bytes that the shipped rows take in memory.
     """
 
@@ -63,6 +65,7 @@ class Incoming:
     size: int = 0
     needs_timestamps: bool = False
     conflicts: ConflictLog = field(default_factory=ConflictLog)
+    evicted_unheard: DotSet = field(default_factory=DotSet)
 
     @property
     def writes(self) -> Mapping[Key, Row | None]:

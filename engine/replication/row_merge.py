@@ -28,6 +28,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication import shipments
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
+from exdbsql.engine.replication.missed_changes import evicted_unheard
 from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.replication.resolution import KEEP_SOURCE, Resolver, Version
@@ -125,6 +126,9 @@ class RowMerge:
         self._filter = piece.row_filter
         self._check_overlap()
         self._incoming.gained |= piece.gain
+        if self._filter is None:
+            unheard = evicted_unheard(self._source, self._theirs.knowledge, self._dots.knowledge)
+            self._incoming.evicted_unheard |= unheard
 
     def _check_overlap(self) -> None:
         """A filter reserves no key for an excluded row, so no other exchange may bring an earlier version meanwhile."""

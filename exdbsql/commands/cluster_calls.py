@@ -16,6 +16,7 @@ from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.common.interface import Where
+from exdbsql.replication.joining import join_cluster
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
@@ -96,11 +97,22 @@ class NodeCalls:
             raise wrong("on_local_changes", f"{on_local_changes!r} is unknown", '"error" or "discard"')
         if params is not None and not isinstance(params, ClusterParams):
             raise wrong("params", f"expected ClusterParams, got {type(params).__name__}")
+        with self._attaching() as replication:
+            return [str(path) for path in replication.attach(params, discard=on_local_changes == "discard")]
+
+    def join(self, cluster_id: int, *, discard: bool) -> list[str]:
+        """Move to the cluster with this ID and return the names of the files that hold the former replicated rows."""
+        self._session.require_superuser("attach a node")
+        with self._attaching() as replication:
+            return [str(path) for path in join_cluster(replication, self._database.engine, cluster_id, discard=discard)]
+
+    @contextmanager
+    def _attaching(self) -> Iterator[Replication]:
         replication = self.replication
         replication.node.refuse_in_callback("attach()")
         self._leave_transaction("attach")
         try:
-            return [str(path) for path in replication.attach(params, discard=on_local_changes == "discard")]
+            yield replication
         finally:
             self._database.statements.forget_plans()
             self._database.follow_early_data()

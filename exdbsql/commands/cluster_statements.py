@@ -5,6 +5,7 @@
     ALTER CLUSTER DETACH                          leave the cluster and allow local writes
     ALTER CLUSTER ATTACH                          rejoin; fails if local changes would be lost
     ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES    save local changes to a file on the node, then rejoin
+    ALTER CLUSTER JOIN 'id' [DISCARD ...]         move to the cluster that a restore or forced recovery has started
     ALTER CLUSTER STOP                            stop the cluster together with all active nodes
     ALTER CLUSTER REMOVE NODE 2                   remove a permanently unavailable member
     ALTER CLUSTER NODE 2 RANK 0                   change a member's rank
@@ -12,14 +13,17 @@
     ALTER CLUSTER FORCE RECOVERY                  continue from this node's data after losing the others
 """
 
+import re
 from dataclasses import dataclass
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.common.result import Answer, Shape
+from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.types.token_reader import TokenReader
 
 DETACH = "DETACH"
 ATTACH = "ATTACH"
+JOIN = "JOIN"
 STOP = "STOP"
 UPGRADE = "UPGRADE"
 FORCE_RECOVERY = "FORCE RECOVERY"
@@ -29,12 +33,13 @@ SET_RANK = "NODE RANK"
 
 @dataclass(frozen=True, slots=True)
 class AlterCluster:
-    """ALTER CLUSTER; `discard` goes with ATTACH, `node` and `rank` with changes of members."""
+    """ALTER CLUSTER; `discard` goes with ATTACH and JOIN, `node` and `rank` with changes of members."""
 
     action: str
     discard: bool = False
     node: int = 0
     rank: int = 0
+    cluster_id: int = 0
 
 
 def read_alter_cluster(reader: TokenReader) -> AlterCluster:
@@ -47,6 +52,9 @@ def read_alter_cluster(reader: TokenReader) -> AlterCluster:
         return AlterCluster(DETACH)
     if reader.accept("attach"):
         return AlterCluster(ATTACH, reader.accept("discard", "local", "changes"))
+    if reader.accept("join"):
+        cluster_id = _read_cluster_id(reader)
+        return AlterCluster(JOIN, reader.accept("discard", "local", "changes"), cluster_id=cluster_id)
     if reader.accept("stop"):
         return AlterCluster(STOP)
     if reader.accept("upgrade"):
@@ -60,8 +68,16 @@ def read_alter_cluster(reader: TokenReader) -> AlterCluster:
         reader.expect("rank")
         return AlterCluster(SET_RANK, node=node, rank=reader.integer("a rank"))
     raise reader.syntax_error(
-        expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], STOP, REMOVE NODE, NODE id RANK, UPGRADE or FORCE RECOVERY"
+        expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], JOIN, STOP, REMOVE NODE, NODE id RANK, UPGRADE "
+        "or FORCE RECOVERY"
     )
+
+
+def _read_cluster_id(reader: TokenReader) -> int:
+    token = reader.peek()
+    if token is None or token.kind is not TokenKind.STRING or not re.fullmatch("[0-9a-fA-F]{16}", token.value):
+        raise reader.syntax_error(expected="a cluster id of 16 digits in quotes, as SHOW CLUSTER prints it")
+    return int(reader.take().value, 16)
 
 
 _SHAPE = Shape("ALTER CLUSTER")
@@ -80,6 +96,9 @@ def alter_cluster(session: CommandSession, statement: AlterCluster) -> Answer:
         case "ATTACH":
             for name in calls.attach(None, "discard" if statement.discard else "error"):
                 session.notice(f"NOTICE: discarded local changes were saved in {name}")
+        case "JOIN":
+            for name in calls.join(statement.cluster_id, discard=statement.discard):
+                session.notice(f"NOTICE: this node's former replicated rows were saved in {name}")
         case "STOP":
             calls.stop()
         case "UPGRADE":

@@ -287,12 +287,13 @@ class Replication:
         if self._detachment is None:
             self._set_detachment(Detachment(self._engine))
 
-    def attach(self, params: ClusterParams | None, *, discard: bool) -> list[pathlib.Path]:
+    def attach(self, params: ClusterParams | None, *, discard: bool, cluster_id: int = 0) -> list[pathlib.Path]:
         """Join again, and wait until this node is synchronised.
 
         Args:
             params: with what to join; None: as before.
             discard: local changes to replicated tables are saved and given up; else they are a reason to refuse.
+            cluster_id: join only this cluster, and give up a membership of any other.
 
         Returns:
             The files with what was given up.
@@ -327,17 +328,24 @@ class Replication:
         if self.storage is not None:
             self.storage.joined()
         try:
-            self._join(params, discarded.before_replacing, takes_another=discard)
+            self._join(params, discarded.before_replacing, cluster_id, takes_another=discard)
         except Error as error:
             discarded.name_in(error)
             raise
         return discarded.files
 
     def _join(
-        self, params: ClusterParams | None, before_replacing: Callable[[bool], None], *, takes_another: bool
+        self,
+        params: ClusterParams | None,
+        before_replacing: Callable[[bool], None],
+        cluster_id: int,
+        *,
+        takes_another: bool,
     ) -> None:
         try:
-            self.node.attach(params, self._start_timeout_s, before_replacing, takes_another=takes_another)
+            self.node.attach(
+                params, self._start_timeout_s, before_replacing, takes_another=takes_another, cluster_id=cluster_id
+            )
         except NoQuorumError:
             raise
         except BaseException:

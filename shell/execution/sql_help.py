@@ -228,6 +228,7 @@ DEALLOCATE {name | ALL}""",
         "leave, join or stop the cluster, change its members, or force recovery",
         """ALTER CLUSTER DETACH                          leave the cluster to work locally
 ALTER CLUSTER ATTACH [DISCARD LOCAL CHANGES]  rejoin; fails on local changes unless DISCARD saves them to a file
+ALTER CLUSTER JOIN 'cluster id'               move to a restored cluster, keeping the node-local rows
 ALTER CLUSTER STOP                            stop the cluster; waits until all active nodes have run it
 ALTER CLUSTER REMOVE NODE id                  remove a member that will not return
 ALTER CLUSTER NODE id RANK rank               give a member another rank

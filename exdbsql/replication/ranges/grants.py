@@ -4,7 +4,8 @@
 2. A reset never leaves the position before a range that a node holds, because that node may be offline.
 3. The node that made a reset gets a range that starts at the new value. If another node holds that value, no node goes
    back. The exception is a restart of a sequence that fills only LOCAL tables, whose rows never meet.
-4. The first request after a restore or a forced recovery skips a margin, because grants may have been lost.
+4. The first request after a restore or a forced recovery skips a margin, because grants may have been lost. So does a
+   request whose foreign ranges this cluster has not skipped, as for a sequence that was lost and created again.
 """
 
 from contextlib import suppress
@@ -71,7 +72,7 @@ def grant(values: SequenceValues, sequence: Sequence, node_id: int, request: Ran
     ledger = values.ledgers.get(sequence.id, NEW_LEDGER)
     if request.resets != ledger.resets or request.serial <= ledger.holdings.get(node_id, NO_HOLDING).serial:
         return
-    has_lost_grants = ledger.cluster not in (0, request.cluster)
+    has_lost_grants = ledger.cluster not in (0, request.cluster) or _reuses(values, sequence, node_id, request.foreign)
     if has_lost_grants:
         _take(values, sequence, request.margin)
     if has_lost_grants or request.foreign:
@@ -83,6 +84,18 @@ def grant(values: SequenceValues, sequence: Sequence, node_id: int, request: Ran
     holding = Holding(request.serial, (*request.kept, interval_of(granted)) if granted else request.kept, granted)
     values.ledgers[sequence.id] = ledger._replace(
         cluster=request.cluster, holdings={**ledger.holdings, node_id: holding}
+    )
+
+
+def _reuses(values: SequenceValues, sequence: Sequence, node_id: int, foreign: tuple[Interval, ...]) -> bool:
+    """Whether some of these values are yet to be granted, or are held by another node."""
+    step, upcoming = sequence.increment, upcoming_of(values, sequence)
+    holdings = values.ledgers.get(sequence.id, NEW_LEDGER).holdings
+    held = [one for holder, holding in holdings.items() if holder != node_id for one in holding.intervals]
+    return any(
+        through(upcoming, ends((low, high), step)[1], step)
+        or any(low <= last and first <= high for first, last in held)
+        for low, high in foreign
     )
 
 

@@ -198,7 +198,15 @@ def test_roles_are_durable(tmp_path):
 def test_roles_in_a_cluster(tmp_path, is_disk):
     with nodes(tmp_path, (1, 1, 1), SCHEMA, is_disk=is_disk) as cluster:
         admin, app = cluster.connect(0), log_in(cluster.databases[1], "app")
-        for action in ("DETACH", "ATTACH", "STOP", "REMOVE NODE 2", "NODE 2 RANK 0", "FORCE RECOVERY"):
+        for action in (
+            "DETACH",
+            "ATTACH",
+            f"JOIN '{1:016}'",
+            "STOP",
+            "REMOVE NODE 2",
+            "NODE 2 RANK 0",
+            "FORCE RECOVERY",
+        ):
             fails(app.execute, f"ALTER CLUSTER {action}")
         fails(app.barrier)
         fails(app.execute, "SCATTER ALL TO ALL")

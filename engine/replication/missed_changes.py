@@ -1,0 +1,35 @@
+"""Notices changes that their author has evicted although the receiver of its shipment lacks them.
+
+That happens if the receiver has lost rows after confirming them, as in a restore, or if only other nodes confirmed them.
+The commit of the shipment leaves them as gaps in the receiver's knowledge, so each of them is reported once.
+"""
+
+import logging
+
+from exdbsql.engine.mvcc.version_vectors import node_of
+from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.base.stored_names import without_prefixes
+
+log = logging.getLogger("exdbsql.cluster")
+
+
+def evicted_unheard(source: int, theirs: Knowledge, ours: Knowledge) -> DotSet:
+    """Return the source's own dots that it may have evicted, and that the receiver has not heard of."""
+    unheard = {
+        origin: (heard, counter)
+        for origin, counter in theirs.evicted.items()
+        if node_of(origin) == source and counter > (heard := ours.bound.get(origin, 0))
+    }
+    return DotSet(unheard)
+
+
+def report_missed(table: str, missed: DotSet) -> None:
+    """Log a warning for each author of these dots."""
+    for node in sorted(set(map(node_of, missed.edges))):
+        log.warning(
+            "table %s lacks changes that node %d has already evicted; unless another node or a backup has these rows, "
+            "they are lost",
+            without_prefixes(table),
+            node,
+        )
