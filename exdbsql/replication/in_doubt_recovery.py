@@ -49,7 +49,7 @@ class InDoubtRecovery:
                 if self._storage is not None:
                     self._storage.drop_prepared(token)
 
-    # ---- what the disk tells when the node starts, and has to know: `node_storage.Joined` ----
+    # ---- what the disk tells when the node starts, and has to know: `node_recovery.Joined` ----
 
     @property
     def keeps_rows(self) -> bool:

@@ -2,19 +2,7 @@
 
 The cluster saves log entries (:mod:`exdbsql.cluster.replica.disk`), and the engine writes changes of LOCAL and
 DISTRIBUTED tables (:mod:`exdbsql.engine.log.redo`). They share one write-ahead log, because a local change depends on
-the DDL in earlier entries. In addition to the engine's records, it contains::
-
-    ["save", term, vote, its incarnation, first index, entries, committed, cluster, from level 3: outcomes]
-    ["prepared", position, token, changes, DDL]   node-local writes and DDL of a pending commit; from level 3: time, reads
-    ["dropped", position, token]                  that commit was aborted
-    ["joined", position]                          earlier detached changes are resolved
-
-A checkpoint begins with ``["node", schema, base, is detached, has detached changes, id]``. `schema` is the program's
-schema, and `base` holds the definitions at the start of the log. The replicated state (``["state", index, term,
-configuration]``, ``["piece", bytes]``) and later log entries follow, if any. An image of the node-local tables comes
-last.
-
-Recovery replays the state, entries and local changes in order, so rows are readable without the other nodes.
+the DDL in earlier entries. :mod:`.node_records` has the formats, and :mod:`.node_recovery` reads them at a start.
 
 In three cases the replicated log does not describe the engine's contents:
 
@@ -29,46 +17,41 @@ In three cases the replicated log does not describe the engine's contents:
 """
 
 import logging
-from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import ExitStack, nullcontext, suppress
 from functools import partial
-from itertools import chain, islice, takewhile
 from pathlib import Path
 from tempfile import gettempdir
 from time import monotonic, sleep
-from typing import Any, Final, Protocol
+from typing import Final
 
-from exdbsql.cluster.core.entries import Entry
-from exdbsql.cluster.core.message_codec import configuration_from_wire, configuration_to_wire, entries_to_wire
-from exdbsql.cluster.core.ready import Checkpoint, Save, Saved, SnapshotData
-from exdbsql.cluster.replica.disk import replay
-from exdbsql.cluster.replica.file_spool import FileSpool
+from exdbsql.cluster.core.ready import Checkpoint, Save, Saved
 from exdbsql.cluster.threads.fibers import offload
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
-from exdbsql.engine.durability.image import ALL, OWN, load
-from exdbsql.engine.durability.logged_parts import LoggedParts, Parts
-from exdbsql.engine.durability.progress import CHECKING, LOADING, READING, REPLAYING, RecoveryProgress
-from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.durability.image import ALL, OWN
 from exdbsql.engine.durability.schema_check import schema_mismatch
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
-from exdbsql.engine.log.redo import Redo, changes_to_wire, part_records, read, spilled_of
+from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog, is_left
-from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.placement.settings import StorageSettings
-from exdbsql.engine.replication.pieces import read_slices
-from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.replication.discarded_rows import save_replicated, write_script
-from exdbsql.replication.in_doubt_reads import restore_reads
-from exdbsql.replication.local_changes import LocalChange, script_of
-from exdbsql.replication.record_queue import RecordQueue
+from exdbsql.replication.local_changes import script_of
+from exdbsql.replication.node_records import (
+    detached_records,
+    member_records,
+    pending_records,
+    prepared_record,
+    save_record,
+)
+from exdbsql.replication.node_recovery import Joined, NodeRecovery
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.conflict_policy import NEWEST_WINS
-from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
 from exdbsql.schema.sqlstate import IO_ERROR, OBJECT_NOT_IN_PREREQUISITE_STATE
-from exdbsql.schema.types.codec import pack, unpack
+from exdbsql.schema.types.codec import pack
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -77,31 +60,6 @@ SYNCHRONISED_S: Final = 1.0
 
 PATIENCE_S: Final = 30.0
 """For how long a commit waits, in s, until the state that a node has taken over is on its disk."""
-
-
-class Joined(Protocol):
-    """The interface that storage needs from in-doubt recovery."""
-
-    @property
-    def keeps_rows(self) -> bool:
-        """Whether node-local rows are waiting for their tables."""
-        ...
-
-    def save_kept_rows(self) -> None:
-        """Save those rows to a script."""
-        ...
-
-    def expect(self, token: bytes, prepared: PreparedCommit) -> None:
-        """Register an in-doubt commit of an earlier incarnation."""
-        ...
-
-    def drop(self, token: bytes) -> None:
-        """Discard an aborted commit."""
-        ...
-
-    def with_local_writes(self) -> Iterable[tuple[bytes, PreparedCommit]]:
-        """Return the pending commits with node-local writes or stored reads, by token."""
-        ...
 
 
 class _Superseded(Exception):
@@ -150,9 +108,9 @@ class NodeStorage:
         self.engine = Engine(Dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
         self._checkpoints = Checkpoints(self._log, self.engine, self._content_if_alone, self._saves_disk)
         self._saved_tables: frozenset[int] | None = None
-        self._temporary_folder = folder if reader is None else Path(gettempdir())
-        checkpoint_bytes, self._log_bytes = self._log.recovery_bytes()
-        self._progress = RecoveryProgress(folder, checkpoint_bytes, self._log_bytes)
+        recovery = self._recovery = NodeRecovery(
+            self._log, self.engine, folder if reader is None else Path(gettempdir())
+        )
         self._given_schema = schema
         self._is_schema_unchecked = False
         self.is_alone = self.has_detached_changes = self._is_replaced = False
@@ -160,10 +118,6 @@ class NodeStorage:
         self._hard = (0, -1, 0)
         self._cluster = self._committed = 0
         self._next_index = 1
-        self._image: Iterator[bytes] | None = None
-        self._parts = LoggedParts(self.engine.disk)
-        self._own = RecordQueue(self._temporary_folder)
-        self._former_changes: dict[tuple[int, Key], Row | None] = {}
         self._keeps_log = self._is_over = self._has_advised_upgrade = False
         self._replication: Joined
         self._under_way: Callable[[], Iterable[tuple[bytes, PreparedCommit]]] = tuple
@@ -171,11 +125,11 @@ class NodeStorage:
             is_new = self._log.is_new
             if is_new:
                 _tell_of_others(folder)
-            else:
-                self._read_files()
-            begins = is_new or (reader is None and self._is_blank())
-            if begins:
-                self._schema, self._base, self._image = schema.to_sql(), schema, None
+            elif (saved := recovery.read_files(node_id)) is not None:
+                self._continue_log(saved)
+            self.is_alone, self.has_detached_changes = recovery.is_alone, recovery.has_detached_changes
+            begins = is_new or (reader is None and not self.has_log and recovery.discard_if_blank())
+            self._schema, self._base = (schema.to_sql(), schema) if begins else (recovery.schema, recovery.base)
             open_disk(self.engine, self._log, self._base)
             if begins and seed is not None:
                 seed.load_rows(self.engine, OWN)
@@ -208,152 +162,33 @@ class NodeStorage:
         """Return the saved replicated log."""
         return self._saved
 
-    def _read_files(self) -> None:
-        records = self._log.checkpoint()
-        if (head := next(records, None)) is None:
-            raise self._log.incomplete_checkpoint()
-        _, self._schema, base, self.is_alone, self.has_detached_changes, *of_node = unpack(head)
-        if of_node not in ([], [self._node_id]):  # formerly it did not say whose it is
-            raise self._of_another_node(of_node[0])
-        self._base = dictionary_from_wire(base)
-        snapshot, save = self._read_state(records)
-        if self._image is None:
-            raise self._log.incomplete_checkpoint()
-        saved = replay(snapshot, chain(save, self._saves()), partial(FileSpool, self._temporary_folder))
-        if saved is None or self.is_alone or not saved.cluster:
-            return
-        committed = max(saved.committed, self._own.position)  # who has applied an entry knew that
-        self._saved, self._keeps_log = saved._replace(committed=committed), True
+    def _continue_log(self, saved: Saved) -> None:
+        self._saved, self._keeps_log = saved._replace(committed=self._recovery.last_index), True
         self._hard = (saved.term, saved.voted_for, saved.voted_incarnation)
         self._cluster, self._committed = saved.cluster, saved.committed
-        self._next_index = (0 if saved.snapshot is None else saved.snapshot.log_index) + len(saved.entries) + 1
-
-    def _is_blank(self) -> bool:
-        """Whether the node was in no cluster yet, and has no rows: then a schema file that was corrected since is as good as the first one."""
-        if self.has_log or self.is_alone or self._own.total or self._image is None:
-            return False
-        looked_at = []
-        for packed in self._image:
-            looked_at.append(packed)
-            kind = unpack(packed)[0]
-            if kind in ("rows", "saved", "end"):
-                self._image = chain(looked_at, self._image)
-                return bool(kind == "end")
-        self._image = iter(looked_at)
-        return False
-
-    def _of_another_node(self, owner: int) -> OperationalError:
-        """With a copy of another member's disk this node would have promised what that one has, and not what it has itself."""
-        return OperationalError(
-            f"data directory {self._log.folder} belongs to node {owner}, not node {self._node_id}",
-            sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
-            hint="Use this node's data directory, or an empty one to copy the rows from the other nodes.",
-        )
-
-    def _read_state(self, records: Iterator[bytes]) -> tuple[SnapshotData | None, list[Save]]:
-        """The replicated state of a checkpoint and the log behind it; its pieces and its image are read later."""
-        index, term, configuration = 0, 0, None
-        save: list[Save] = []
-        for packed in self._progress.follow(CHECKING, records, self._log.checkpoint_size):
-            kind, *parts = unpack(packed)
-            if kind == "state":
-                index, term, configuration = parts[0], parts[1], configuration_from_wire(parts[2])
-            elif kind == "save":
-                save.append(_read_save(read(packed)))
-            elif kind in ("prepared", "shipped", "spill", "staged"):
-                self._own.append(parts[0], packed)
-            elif kind != "piece":
-                self._image = chain([packed], records)
-                break
-        if configuration is None:
-            return None, save
-        again = map(unpack, self._log.checkpoint())
-        next(again)  # opens the file now, because a running node may delete it under a reader
-        pieces = (piece for _, piece in takewhile(lambda record: record[0] == "piece", islice(again, 1, None)))
-        return SnapshotData(index, term, configuration, pieces), save
-
-    def _saves(self) -> Iterator[Save]:
-        """What was saved since; everything else goes to `_own`."""
-        for packed in self._progress.follow(READING, self._log.records(), self._log_bytes):
-            record = read(packed)
-            if record[0] == "save":
-                yield _read_save(record)
-            else:
-                self._own.append(record[1], packed)
+        self._next_index = self._recovery.first_index + len(saved.entries)
 
     # ---- a start: what the disk holds is done again ----
 
     def bind(self, replication: Joined) -> None:
         """Set the receiver of in-doubt commits."""
-        self._replication = replication
+        self._replication = self._recovery.replication = replication
         self._under_way = replication.with_local_writes
 
     def restoring(self, pieces: Iterator[bytes]) -> Iterator[bytes]:
         """Report the progress while the checkpoint's replicated state is restored."""
-        return self._progress.follow(LOADING, pieces, self._log.checkpoint_size)
+        return self._recovery.loading(pieces)
 
     def restored(self) -> None:
         """Add the node-local rows after the checkpoint's replicated state is restored."""
-        chunks, self._image = self._image, None
-        if chunks is not None:
-            load(self.engine, self._progress.follow(LOADING, chunks, self._log.checkpoint_size))
-            self.engine.disk.drop_unclaimed()
+        if self._recovery.load_image():
             self._checkpoints.follow()
 
     def play_before(self, index: int) -> None:
         """Replay the local records that precede the entry at `index`."""
         self.restored()
-        own, saved = self._own, self._saved
-        first, last = (0, 0) if saved is None else (self._next_index - len(saved.entries), saved.committed + 1)
-        entries_done, total = min(index, last) - first, last - first + own.total
-        while True:
-            self._progress.note(REPLAYING, entries_done + own.taken, total)
-            if (record := own.take_before(index)) is None:
-                return
-            if (joined := self._parts.join(record)) is not None:
-                self._play(joined)
-            if own.taken == own.total:
-                self._parts.clear()
-
-    def _play(self, record: Sequence[Any]) -> None:
-        kind, _, *parts = record
-        if kind == "prepared":
-            token, changes_and_ddl, reads = parts[0], parts[1:3], parts[4:]
-            self._replication.drop(token)  # a checkpoint may have repeated it
-            prepared = Replay(self.engine).prepare(*changes_and_ddl)
-            prepared.time_us = parts[3] if parts[3:] else 0
-            if reads:
-                restore_reads(self.engine, prepared, reads)
-            self._replication.expect(token, prepared)
-        elif kind == "dropped":
-            self._replication.drop(parts[0])
-        elif kind == "joined":
-            self._former_changes.clear()
-            self.has_detached_changes = False
-        elif self.is_alone or kind not in ("row", "rows"):
-            self.has_detached_changes = self.has_detached_changes or self._changes_replicated(record)
-            Replay(self.engine).play(record)
-        else:
-            self._play_own_rows(record)
-
-    def _changes_replicated(self, record: Sequence[Any]) -> bool:
-        """Whether a record of a node that is alone changes rows of replicated tables."""
-        kind, tables = record[0], self.engine.tables_by_id
-        changed = [record[2]] if kind == "row" else [change[0] for change in record[2]] if kind == "rows" else []
-        return any(one in tables and tables[one].kind is TableKind.REPLICATED for one in changed)
-
-    def _play_own_rows(self, record: Sequence[Any]) -> None:
-        """Of a member that was cut off and told to leave: what it changed of replicated tables meanwhile is not the log's."""
-        changes = [(record[2], (record[3],), (record[4],))] if record[0] == "row" else record[2]
-        own = []
-        for table_id, keys, rows in changes:
-            if self.engine.tables_by_id[table_id].kind is TableKind.REPLICATED:
-                for key, row in rows.writes(None).items() if isinstance(rows, Parts) else zip(keys, rows, strict=True):
-                    self._former_changes[table_id, key] = row
-            else:
-                own.append((table_id, keys, rows))
-        more = record[3:] if record[0] == "rows" else ((),)
-        Replay(self.engine).play(["rows", record[1], own, *more])
+        self._recovery.play_before(index)
+        self.has_detached_changes = self._recovery.has_detached_changes
 
     def start(self, *, detached: bool) -> None:
         """Finish recovery after the replica's replay, and enable writing.
@@ -372,7 +207,7 @@ class NodeStorage:
                 hint="Start the node as a member, then call detach().",
             )
         self.play_before(1 << 63)
-        self._progress.finish()
+        self._recovery.progress.finish()
         self.engine.exchange.staged.clear()
         mismatch = schema_mismatch(self._schema, self.engine.dictionary, self._given_schema, self._log.folder)
         if mismatch is not None:
@@ -386,7 +221,7 @@ class NodeStorage:
         if detached:
             self.engine.exchange.drop_kept()
         else:
-            self._write_new_dots()
+            self._recovery.write_new_dots(self._redo)
             self._save_former_changes()
         self._checkpoints.start_thread()
 
@@ -409,19 +244,6 @@ class NodeStorage:
             raise mismatch
         log.warning("the start-up schema differs from the cluster's definitions and is ignored:\n%s", mismatch.detail)
 
-    def _write_new_dots(self) -> None:
-        """What the log has just told to be committed got its dots in this incarnation, if the disk lacked what the former one had made of it. Others may
-        hear of them from now on, so the next incarnation must not give further ones (R10, version-vector merge)."""
-        engine = self.engine
-        with engine.commit_lock:
-            stores = [(store, store.distributed) for store in engine.tables.values() if store.distributed is not None]
-            for store, dots in stores:
-                for made in dots.batches_unknown_to({**dots.vector, engine.origin: 0}):
-                    keys = [key for key, _ in made]
-                    for part, rows in read_slices(keys, store.get_many, is_on_disk=store.is_on_disk):
-                        changes: Changes = [(store, dict(zip(keys[part], rows, strict=True)))]
-                        self._redo.rows(changes, engine.head[1], [(store, made[part])])
-
     def _save_former_changes(self) -> None:
         """What was changed alone, and no attach has dealt with, is not lost without a word."""
         folder, path = self._log.folder.parent, None
@@ -429,16 +251,9 @@ class NodeStorage:
             path = save_replicated(self.engine, folder)
             self.has_detached_changes = False
             self._checkpoints.write_whole(self._without_log)
-        tables = self.engine.tables_by_id
-        changes = [
-            LocalChange(store, key, before, row)
-            for (table_id, key), row in self._former_changes.items()
-            if (store := tables.get(table_id)) is not None and (before := store.newest(key)) != row
-        ]
-        if changes:
+        if changes := self._recovery.take_former_changes():
             path = write_script(folder, "local changes", script_of(changes, self.engine.dictionary))
             self.joined()
-        self._former_changes.clear()
         if path is not None:
             log.warning("changes made to replicated tables while this node was detached are saved in %s", path)
 
@@ -523,7 +338,7 @@ class NodeStorage:
             with nullcontext() if redo is None else redo.parts_ahead(prepared.kept_changes, lock), lock:
                 if engine.redo is not None:
                     changes = engine.redo.with_parts(prepared.kept_changes)
-                    self._log.append(_prepared_record(engine.head[1], token, prepared, changes))
+                    self._log.append(prepared_record(engine.head[1], token, prepared, changes))
                 is_written = engine.redo is not None or not self._is_replaced  # another state may have come meanwhile
         self._log.sync()
 
@@ -553,7 +368,7 @@ class NodeStorage:
         engine = self.engine
         hard = (save.term, save.voted_for, save.voted_incarnation)
         with engine.commit_lock:
-            self._log.append(_save_record(save))
+            self._log.append(save_record(save))
         if save.entries or hard != self._hard or save.first_index != self._next_index:
             self._log.sync()
         self._hard, self._next_index, self._keeps_log = hard, save.first_index + len(save.entries), True
@@ -567,7 +382,7 @@ class NodeStorage:
             return
         if index > self._committed:
             with self.engine.commit_lock:
-                self._log.append(_save_record(Save(*self._hard, self._next_index, (), None, index, self._cluster)))
+                self._log.append(save_record(Save(*self._hard, self._next_index, (), None, index, self._cluster)))
         self._log.sync()
 
     @property
@@ -659,9 +474,9 @@ class NodeStorage:
 
     def _capture_all(self) -> tuple[CheckpointFile, Generator[bytes, None, None]]:
         """The caller has the commit lock."""
-        prepared = self._prepared()
+        prepared = pending_records(self.engine, self._under_way())
         file, rows = capture(self.engine, self._log, ALL, () if self._saves_disk() else None)
-        return file, _alone(prepared, rows)
+        return file, detached_records(prepared, rows)
 
     def _write_whole(self, checkpoint: Checkpoint) -> None:
         """Nobody commits meanwhile: if the node dies before it is whole, the disk has the state before, and no change of now fits that."""
@@ -689,11 +504,11 @@ class NodeStorage:
         engine, save = self.engine, checkpoint.save
         saved, self._saved_tables = self._saved_tables, None
         file, own = capture(engine, self._log, OWN, saved)
-        prepared = self._prepared()
+        prepared = pending_records(self.engine, self._under_way())
         self._hard = (save.term, save.voted_for, save.voted_incarnation)
         self._cluster, self._committed = save.cluster, 0  # the checkpoint is not on disk yet
         self._next_index = save.first_index + len(save.entries)
-        return file, self._head(), _records(checkpoint, prepared, own)
+        return file, self._head(), member_records(checkpoint, prepared, own)
 
     def _without_log(self) -> Content:
         engine = self.engine
@@ -702,17 +517,6 @@ class NodeStorage:
             if not self.is_starting:
                 engine.redo = self._redo
         return file, self._head(), own
-
-    def _prepared(self) -> Iterable[bytes]:
-        """Commits whose other part is on its way through the log, or was when this node left its cluster; and exchanges whose outcome is."""
-        position = self.engine.head[1]
-        commits: list[Iterable[bytes]] = []
-        for token, prepared in self._under_way():
-            spilled = spilled_of(self.engine, prepared.kept_changes)
-            commits += [part_records(position, number, writes) for number, writes in spilled.items()]
-            changes = changes_to_wire(prepared.kept_changes, in_parts=bool(spilled))
-            commits.append([_prepared_record(position, token, prepared, changes)])
-        return chain(*commits, self.engine.exchange.kept_records())
 
     def _head(self, *, is_alone: bool = False) -> bytes:
         is_alone = is_alone or self.is_alone
@@ -744,47 +548,3 @@ def _tell_of_others(folder: Path) -> None:
         log.warning(
             "data directory %s is new, but %s exists next to it; check this node's id", folder, ", ".join(others)
         )
-
-
-def _save_record(save: Save) -> bytes:
-    hard = (save.term, save.voted_for, save.voted_incarnation)
-    entries, outcomes = entries_to_wire(save.entries), save.outcomes or ()
-    return pack(["save", *hard, save.first_index, entries, save.committed, save.cluster, *outcomes])
-
-
-def _read_save(record: Sequence[Any]) -> Save:
-    _, term, voted_for, voted_incarnation, first, entries, committed, cluster, *outcomes = record
-    kept = tuple(Entry(*entry) for entry in entries)
-    return Save(term, voted_for, voted_incarnation, first, kept, None, committed, cluster, tuple(outcomes) or None)
-
-
-def _prepared_record(position: int, token: bytes, prepared: PreparedCommit, changes: list[Any]) -> bytes:
-    definitions = prepared.definitions
-    ddl = () if definitions is None else definitions.resolved.to_bytes() if definitions.resolved else definitions.texts
-    more = [prepared.time_us or 0, *prepared.stored_reads] if prepared.time_us or prepared.stored_reads else []
-    return pack(["prepared", position, token, changes, ddl, *more])
-
-
-def _alone(prepared: Iterable[bytes], rows: Generator[bytes, None, None]) -> Generator[bytes, None, None]:
-    """A checkpoint of a node that is alone, behind its head."""
-    try:
-        yield from prepared
-        yield from rows
-    finally:
-        rows.close()
-
-
-def _records(
-    checkpoint: Checkpoint, prepared: Iterable[bytes], own: Generator[bytes, None, None]
-) -> Generator[bytes, None, None]:
-    """A checkpoint that has the cluster's state, behind its head."""
-    try:
-        place = configuration_to_wire(checkpoint.configuration)
-        yield pack(["state", checkpoint.log_index, checkpoint.term, place])
-        for piece in checkpoint.pieces:
-            yield pack(["piece", piece])
-        yield _save_record(checkpoint.save)
-        yield from prepared
-        yield from own
-    finally:
-        own.close()
