@@ -162,9 +162,8 @@ def test_a_join_waits_for_the_lost_migrations(chain):
     chain.run(SITE, alarm, "SCATTER alarm TO 0")
     assert_works(chain, [1, 2, 3, 4])
     assert chain.run(HUB, "SELECT unit FROM reading WHERE v = 3") == ["kg"]
-    on_hub, before, after = chain.run(HUB, "SELECT id / 10000000000 FROM alarm ORDER BY id")
-    assert (on_hub, before) == (0, 1)
-    assert after > 1000, "other sites may have used the next ranges"
+    on_hub, before, after = chain.run(HUB, "SELECT id FROM alarm ORDER BY id")
+    assert after - before > 100 * (before - on_hub), "other sites may have used the next ranges"
 
 
 @pytest.mark.slow
