@@ -1,5 +1,6 @@
 """DDL as a log applies it, for tests that drive engines without a cluster."""
 
+import exdbsql.engine.query.prepare  # noqa: F401  # registers the compiler of definitions
 from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet

@@ -65,7 +65,7 @@ class Scatter(Operation):
         if self._asked and count_unknown(self._store, self._waiting[target], self._filters) > tasks.TURN_ROWS:
             return
         lacks = {
-            node: {table: _common(vectors[table], own[table]) for table in own}
+            node: vectors if self._filters else {table: _common(vectors[table], own[table]) for table in own}
             for node, vectors in self._waiting.items()
         }
         while self._waiting and not self.ended:

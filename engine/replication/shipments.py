@@ -43,6 +43,7 @@ class Selection:
     Attributes:
         empty: a piece without changes.
         marker: the first change of a complete shipment, or nothing.
+        omits_excluded: the target has no rows that could have left the filter.
     """
 
     store: TableStore
@@ -50,6 +51,7 @@ class Selection:
     marker: Sequence[Change]
     blocks: Iterator[tuple[int, Block]]
     row_filter: RowFilter | None
+    omits_excluded: bool
 
     def read(self, reads: Reads) -> Iterator[TableShipment]:
         """Yield at least one piece, without the lock. `reads` must have the snapshot of the selection."""
@@ -75,7 +77,7 @@ class Selection:
             return [change for change in changes if matches_key(change[0])]
         rows = [row if row is None or matches(row) else EXCLUDED for row in changes.rows]
         changes = replace(changes, rows=rows)
-        return [change for change in changes if change[1] is not EXCLUDED] if self.marker else changes
+        return [change for change in changes if change[1] is not EXCLUDED] if self.omits_excluded else changes
 
 
 def select(
@@ -84,10 +86,10 @@ def select(
     """Capture the changes that `target` lacks under the row filter `text`. The caller holds the commit lock."""
     own, known = dots.knowledge, target.under(text)
     misses_deletes = bool(dots.floor) and not (DotSet.up_to(dots.floor) & own.held) <= known
-    if not any(map(target.bound.get, own.bound)):  # all rows travel anyway, and the excluded keys need not
-        is_complete = misses_deletes or (text is not None and bool(own))
-    else:  # after an eviction, the absence of a row proves nothing
-        is_complete = misses_deletes and not own.evicted
+    # A new target gets all rows anyway. Otherwise, the absence of a row proves nothing after an eviction.
+    shares_origins = any(map(target.bound.get, own.bound))
+    is_first_filtered = text is not None and bool(own) and not target
+    is_complete = is_first_filtered or (misses_deletes and not (own.evicted and shares_origins))
     marker: list[Change] = []
     if is_complete:
         marker, known = [(None, [list(pair) for pair in sorted(dots.floor.items())], COMPLETE_ORIGIN, 0)], DotSet()
@@ -95,7 +97,7 @@ def select(
         own = replace(own, evicted=merged(own.evicted, dots.floor))
     empty = TableShipment(store.name, own, (), form, row_filter=text)
     blocks = chain(_blocks_in_gaps(dots, known), dots.blocks_unknown_to(known.bound))
-    return Selection(store, empty, marker, blocks, row_filter)
+    return Selection(store, empty, marker, blocks, row_filter, omits_excluded=is_first_filtered)
 
 
 def count_outside(dots: Dots, known: DotSet) -> int:

@@ -1,0 +1,20 @@
+"""Planted bugs that `partial_replicas.py` must find: the arguments of `patch.object` for each."""
+
+from exdbsql.engine.mvcc.version_vectors import covers
+from exdbsql.engine.replication import shipments
+from exdbsql.engine.replication.causality import Causality
+from exdbsql.engine.replication.row_merge import RowMerge
+from exdbsql.schema.base.knowledge import Knowledge
+
+_passed_on = Knowledge.passed_on
+
+BUGS = {
+    "a filter counts for all rows": (Knowledge, "passed_on", lambda self, _, dots=None: _passed_on(self, None, dots)),
+    "evicted dots are passed on": (Knowledge, "held", property(lambda self: self.received)),
+    "excluded rows count as seen": (Causality, "has_seen", lambda self, dot, row: covers(self.knowledge.bound, dot)),
+    "filtered rows count as unseen": (Causality, "has_seen", lambda self, dot, row: dot in self.knowledge.received),
+    "rows never leave a filter": (RowMerge, "_remove", lambda self, gone: None),
+    "gaps are not filled": (shipments, "_blocks_in_gaps", lambda dots, known: iter(())),
+    "single dots are not recorded": (RowMerge, "_gain_single_dots", lambda self, changes: None),
+    "filtered exchanges overlap": (RowMerge, "_check_overlap", lambda self: None),
+}

@@ -1,0 +1,238 @@
+"""Row filters, eviction, conflict policies, crashes, restores and DDL together (R10).
+
+Every write stores a new number, its *version*. A version is *live* until a user replaces it or it loses a conflict.
+
+1. Some node has each live version, unless a restore took its last copy.
+2. After unfiltered exchanges between all nodes, they agree, except for evicted rows, and no further row travels.
+3. In a star, a site that has exchanged both ways has the hub's rows of its filter, except for those it has evicted.
+4. In a star whose rows have one writer at a time, nothing conflicts.
+"""
+
+import random
+import tempfile
+from collections import Counter, defaultdict
+from contextlib import closing, suppress
+from itertools import count, permutations
+from pathlib import Path
+from unittest.mock import patch
+
+from exdbsim.checks import Violation
+from exdbsim.replica_network import Network
+from exdbsql.cluster.exchange import tasks
+from exdbsql.commands.exchange_tables import ExchangeTables
+from exdbsql.engine.mvcc.version_vectors import covers, node_of
+from exdbsql.engine.replication import eviction, pieces
+from exdbsql.engine.replication.resolution import Resolver
+from exdbsql.schema.errors import ConflictError
+
+KEYS = 6
+NODES = 4
+POLICIES = ("error", "newest", "greatest(version)")
+FILTERS = ("site = 1", "site = 2", "site = 3", "id < 3")
+MIGRATIONS = (
+    "ALTER TABLE t ADD note text DEFAULT 'x'",
+    "ALTER TABLE t ALTER site TYPE bigint",
+    "ALTER TABLE t DROP note",
+)
+
+
+class PartialReplicas:
+    """Even seeds are a star around node 0. In odd ones, any node exchanges with any other under any filter."""
+
+    def __init__(self, seed):
+        self.rng, self.is_star, self.policy = random.Random(seed), seed % 2 == 0, POLICIES[seed % 3]
+        self.has_restores, self.storage = seed % 5 < 2, "disk" if seed % 7 == 6 else "memory"
+        self.versions, self.live, self.trace, self.counts = count(1), {}, [], Counter()
+        self.evicted = defaultdict(set)  # versions by node and key
+        self.backups, self.migrated, self.migrations = {}, Counter(), 0
+
+    def run(self, steps=120):
+        with (
+            tempfile.TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None) as root,
+            closing(Network(Path(root), NODES, self.rng, self.is_star)) as self.network,
+            patch.object(pieces, "PIECE_ROWS", self.rng.choice((2, 1000))),
+            patch.object(tasks, "TURN_ROWS", 2),
+            patch.object(Resolver, "resolve", self._watched_conflicts(Resolver.resolve)),
+            patch.object(eviction, "evict_keys", self._watched_eviction(eviction.evict_keys)),
+        ):
+            self.nodes = self.network.nodes
+            for node in self.nodes:
+                node.con.execute(
+                    "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, site int, version int)"
+                    f" WITH (storage = {self.storage}, on_conflict = '{self.policy}')"
+                )
+            actions = {self.write: 30, self.ship: 40, self.evict: 8, self.sweep: 5, self.crash: 2, self.migrate: 1}
+            actions[self.restore] = 5 * self.has_restores
+            for action in self.rng.choices(list(actions), list(actions.values()), k=steps):
+                action(self.rng.choice(self.nodes))
+                for _ in range(self.rng.choice((2, 6, 100))):
+                    self.network.step()
+                self.require(not self.lost(), f"versions {self.lost()} are lost")
+            self.finish()
+        return self.counts
+
+    def _watched_conflicts(self, resolve):
+        def watched(resolver, *versions):
+            resolution = resolve(resolver, *versions)
+            self.counts["conflicts"] += 1
+            self.trace.append(f"  conflict: {resolution or versions}")
+            if resolution and resolution.loser and resolution.loser.row:
+                self.live.pop(resolution.loser.row[2], None)
+            return resolution
+
+        return watched
+
+    def _watched_eviction(self, evict_keys):
+        def watched(engine, store, gone, with_rows):
+            node_id = node_of(engine.origin)
+            self.trace.append(f"  {node_id} evicts {gone}")
+            self.counts["evicted"] += len(with_rows)
+            for key in with_rows:
+                self.evicted[node_id, key].add(store.newest(key)[2])
+            evict_keys(engine, store, gone, with_rows)
+
+        return watched
+
+    def require(self, condition, message):
+        if not condition:
+            states = [
+                f"{self.rows(node)} {dict(dots_of(node).items())} {dots_of(node).knowledge}" for node in self.nodes
+            ]
+            raise Violation("\n".join([message, *self.trace, *states]))
+
+    def rows(self, node, where="true"):
+        return dict(node.con.execute(f"SELECT id, version FROM t WHERE {where}").fetchall())
+
+    def lost(self):
+        return self.live.keys() - {version for node in self.nodes for version in self.rows(node).values()}
+
+    def write(self, node):
+        key, site, version = self.rng.randrange(KEYS), self.rng.randrange(1, NODES), next(self.versions)
+        node.engine.exchange.wait_for_installation()
+        former = self.rows(node).get(key)
+        with suppress(ConflictError):  # an exchange has reserved the key
+            if former and self.rng.random() < 0.3:
+                node.con.execute("DELETE FROM t WHERE id = ?", (key,))
+                self.trace.append(f"{node.id} deletes {key} as {dots_of(node).get(key)}")
+            else:
+                self.upsert(node, key, site, version)
+            for replaced in (former, *self.evicted[node.id, key]):
+                self.live.pop(replaced, None)
+
+    def upsert(self, node, key, site, version):
+        node.con.execute(
+            "INSERT INTO t (id, site, version) VALUES (?, ?, ?)"
+            " ON CONFLICT (id) DO UPDATE SET site = excluded.site, version = excluded.version",
+            (key, site, version),
+        )
+        self.live[version] = key
+        self.trace.append(f"{node.id} writes {key, site, version} as {dots_of(node).get(key)}")
+
+    def ship(self, node):
+        rng, command = self.rng, self.rng.choice(("scatter", "gather"))
+        others, where = (
+            sorted(set(rng.choices(node.connected(), k=rng.choice((1, 1, 2))))),
+            rng.choice((*FILTERS, None, None, None)),
+        )
+        if self.is_star:
+            others = others[:1]
+            target = others[0] if command == "scatter" else node.id
+            where = f"site = {target}" if target else None
+        keep = rng.choice((None, "target", "target" if where else "source")) if self.policy == "error" else None
+        self.begin(node, command, others, keep, where)
+
+    def begin(self, node, command, others, keep, where):
+        name, results = f"{node.id} {command}s {others} where {where} keep {keep}", []
+        self.trace.append(name)
+
+        def done(result):
+            results.append(result)
+            self.trace.append(f"  end of {name}: {str(getattr(result, 'taken', result))[:60]}")
+
+        getattr(node.coordinator, command)(
+            ["t"], others, done, keep, ExchangeTables(node.con.session, ["t"], where).filters()
+        )
+        return results
+
+    def evict(self, node):
+        if self.is_star and node.id == 0:
+            return
+        keeper, keys = self.rng.choice(node.connected()), self.rng.sample(range(KEYS), 4)
+        node.coordinator.evict({"t": lambda row: row[0] in keys}, [keeper], lambda result: None)
+
+    def sweep(self, node):
+        self.trace.append(f"{node.id} sweeps")
+        node.coordinator.sweep()
+
+    def crash(self, node):
+        self.trace.append(f"{node.id} crashes")
+        if self.rng.random() < 0.5:
+            node.con.session._database.storage.write_checkpoint()
+        self.network.restart(node, node.copy())
+
+    def restore(self, node):
+        """Take a backup, or return to the last one."""
+        self.network.settle()
+        if node.id not in self.backups:
+            self.trace.append(f"{node.id} takes a backup")
+            self.backups[node.id] = node.copy(), self.migrated[node.id]
+            return
+        self.trace.append(f"{node.id} is restored")
+        folder, self.migrated[node.id] = self.backups.pop(node.id)
+        self.network.restart(node, folder)
+        self.counts["restores"] += 1
+        for version in self.lost():
+            del self.live[version]
+
+    def migrate(self, absent):
+        """All nodes but one apply the next migration and those that they have missed."""
+        self.migrations = min(self.migrations + 1, len(MIGRATIONS))
+        self.network.settle()
+        for node in self.nodes:
+            if node is not absent:
+                for statement in MIGRATIONS[self.migrated[node.id] : self.migrations]:
+                    node.con.execute(statement)
+                self.migrated[node.id] = self.migrations
+
+    def pull(self, target, source, where=None):
+        """Run a whole GATHER, and return the number of rows that travelled."""
+        results = self.begin(target, "gather", [source.id], "target" if self.policy == "error" else None, where)
+        self.network.settle()
+        self.require(not isinstance(results[0], Exception), f"an exchange fails at rest: {results}")
+        return sum(results[0].travelled.values())
+
+    def finish(self):
+        self.migrate(None)
+        if self.is_star and not self.counts["restores"]:
+            self.check_star()
+        self.network.is_star = False
+        rounds = (sum(self.pull(*pair) for pair in permutations(self.nodes, 2)) for _ in range(8))
+        self.require(0 in rounds, "rows travel for ever")
+        self.require(not self.lost(), f"versions {self.lost()} are lost")
+        for node, other in permutations(self.nodes, 2):
+            rows = self.rows(node)
+            for key, version in self.rows(other).items():
+                is_evicted = key not in rows and covers(dots_of(node).knowledge.evicted, dots_of(other).get(key))
+                self.require(is_evicted or rows.get(key) == version, f"nodes {node.id} and {other.id} differ in {key}")
+
+    def check_star(self):
+        hub, *sites = self.nodes
+        for site in sites:
+            self.pull(hub, site)
+        for site in sites:
+            where = f"site = {site.id}"
+            self.pull(site, hub, where)
+            rows, wanted = self.rows(site, where), self.rows(hub, where)
+            wanted = {key: one for key, one in wanted.items() if key in rows or one not in self.evicted[site.id, key]}
+            self.require(rows == wanted, f"site {site.id} has {rows} instead of {wanted}")
+        conflicts = self.counts["conflicts"]
+        for site in sites:
+            for key in self.rows(site, f"site = {site.id}"):
+                self.live.pop(self.rows(site)[key], None)
+                self.upsert(site, key, site.id, next(self.versions))
+            self.pull(hub, site)
+        self.require(self.counts["conflicts"] == conflicts, "a change of a current row conflicts")
+
+
+def dots_of(node):
+    return node.engine.tables["t"].distributed

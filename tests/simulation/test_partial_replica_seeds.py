@@ -1,0 +1,50 @@
+"""Nodes converge and lose no row under row filters, eviction, policies, restores and DDL."""
+
+from collections import Counter
+from unittest.mock import patch
+
+import pytest
+
+from exdbsim.broken_knowledge import BUGS
+from exdbsim.checks import Violation
+from exdbsim.partial_replicas import PartialReplicas
+
+
+@pytest.mark.parametrize(
+    "seeds",
+    [
+        range(7),
+        pytest.param([*range(7, 50), 304], marks=pytest.mark.slow),
+        pytest.param(range(50, 600), marks=pytest.mark.soak),
+    ],
+)
+def test_partial_replicas_converge(seeds):
+    counts = sum((PartialReplicas(seed).run() for seed in seeds), Counter())
+    assert counts.keys() == {"conflicts", "evicted", "restores"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "first", "says"),
+    [
+        ("a filter counts for all rows", 1, "are lost"),
+        ("evicted dots are passed on", 19, "differ"),
+        ("excluded rows count as seen", 0, "are lost"),
+        ("filtered rows count as unseen", 2, "a current row conflicts"),
+        ("rows never leave a filter", 2, "instead of"),
+        ("gaps are not filled", 3, "differ"),
+        ("single dots are not recorded", 43, "travel for ever"),
+        ("filtered exchanges overlap", 35, "differ"),
+    ],
+)
+def test_a_bug_is_found(bug, first, says):
+    with patch.object(*BUGS[bug]):
+        assert any(says in violation_of(seed) for seed in range(first, first + 100))
+
+
+def violation_of(seed):
+    try:
+        PartialReplicas(seed).run()
+    except Violation as violation:
+        return str(violation).splitlines()[0]
+    return ""
