@@ -47,6 +47,7 @@ from exdbsql.schema.base.shipment import (
 )
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ConflictError, ProtocolError
+from exdbsql.schema.model.conflict_policy import NEWEST_WINS
 from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:
@@ -173,7 +174,7 @@ class RowMerge:
         """
         remaining = [change for change in changes if type(change[1]) is tuple]
         rowless = [change for change in changes if type(change[1]) is not tuple]
-        ours, left = self._ours(), {}
+        ours, left, contested = self._ours(), {}, []
         for change, mine in zip(rowless, self._own_dots([change[0] for change in rowless]), strict=True):
             key, dot = change[0], change[2:]
             if mine is None or not ours.matches(text, row := self._own_row(key)):
@@ -185,7 +186,11 @@ class RowMerge:
             elif self._keep == KEEP_SOURCE and mine != SETTLED_HERE and not ours.supersedes(mine, row, dot, None):
                 self._log_conflict(Version(row, mine), Version(None, dot))
                 left[key] = mine
+            elif self._store.definition.on_conflict == NEWEST_WINS and dot[1] >= mine[1]:
+                contested.append(dot)  # it will win without a new dot, so it has to come again
         self._remove(left)
+        if contested:
+            self._incoming.gained = self._incoming.gained.without(text, DotSet.of(contested))
         return remaining
 
     def _spill_if_large(self) -> Steps[None]:

@@ -7,7 +7,7 @@ Knowledge may understate. The cost is a row that travels again, or a conflict th
 """
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Final
 
@@ -112,6 +112,10 @@ class Knowledge(Mapping[int, int]):
         if row_filter is None:
             return Knowledge(self.bound, everything - dots)
         return Knowledge(self.bound, everything, {row_filter: dots})
+
+    def without(self, row_filter: str, dots: DotSet) -> "Knowledge":
+        """Return the knowledge in which this filter has not brought these dots."""
+        return replace(self, filtered={**self.filtered, row_filter: self.filtered.get(row_filter, DotSet()) - dots})
 
     def __or__(self, other: "Knowledge") -> "Knowledge":
         bound, evicted = merged(self.bound, other.bound), merged(self.evicted, other.evicted)
