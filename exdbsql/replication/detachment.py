@@ -298,6 +298,8 @@ class KeptTables:
             for keyed in batches:
                 engine.publish([(store, {})], engine.head[1], [(store, keyed)])
             if store.distributed is not None and old.distributed is not None:
+                if known:
+                    _forget_removed(old.distributed, store.distributed)
                 store.distributed.knowledge = known | old.distributed.knowledge
                 store.distributed.floor = merged(store.distributed.floor, old.distributed.floor)
                 store.distributed.conflicts.extend(old.distributed.conflicts)
@@ -315,6 +317,14 @@ def _restored_dots(old: TableStore, store: TableStore) -> Iterator[KeyDots]:
     if store.distributed is not None and old.distributed is not None:
         for keyed in old.distributed.batches_unknown_to({}):
             yield list(compress(keyed, _are_restored(old, store, [key for key, _ in keyed])))
+
+
+def _forget_removed(old: Dots, dots: Dots) -> None:
+    """Drop the dots of rows that arrived again after `old` had evicted them. They would pass for tombstones."""
+    received = old.knowledge.received
+    for keyed in dots.batches_unknown_to({}):
+        keys = [key for key, dot in keyed if dot in received]
+        dots.forget([key for key, former in zip(keys, old.get_many(keys), strict=True) if former is None])
 
 
 def _are_restored(old: TableStore, store: TableStore, keys: Sequence[Key]) -> list[bool]:

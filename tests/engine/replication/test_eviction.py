@@ -12,6 +12,7 @@ import exdbsql
 from exdbsql.cluster.exchange import tasks
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import pieces
+from exdbsql.replication.detachment import KeptTables
 from exdbsql.schema.base.shipment import RowFilter
 from tests.exchange_network import Network
 
@@ -82,6 +83,19 @@ def test_only_received_versions_go_and_the_hub_keeps_them(start, tmp_path):
     assert hub.do("gather", None, [1]).total == 2 and ids(hub) == [1, 3, 4, 5, 6, 7, 8]
     hub.run("UPDATE t SET up = 1 WHERE id = 4")
     assert hub.do("scatter", None, [1]).total == 1 and ids(site) == [1, 4, 8]
+
+
+def test_an_evicted_row_that_arrives_during_an_attach_leaves_no_tombstone(start):
+    hub, site, other = start(3)
+    collect(site, 1, 2)
+    evict(site, lambda row: row[0] == 1)
+    kept = KeptTables(site.engine)
+    kept.set_aside()
+    hub.do("scatter", None, [1])
+    kept.convert_all()
+    site.do("scatter", None, [2])
+    hub.do("scatter", None, [2])
+    assert (ids(site), ids(other)) == ([2], [1, 2])
 
 
 def test_every_named_node_must_hold_the_row(start):
