@@ -99,7 +99,10 @@ def shipment_frame(operation: str, piece: TableShipment) -> tuple[Frame, int]:
     else:
         packed, end = pack_rows(piece.changes), []
     form = piece.form if piece.row_filter is None else [piece.form, piece.row_filter]
-    made = frame(SHIPMENT, operation, piece.table, vector_to_wire(piece.vector), packed, piece.more, form, *end)
+    vector = piece.vector
+    if piece.more and Knowledge.of(vector).is_partial:  # it can be large, and the receiver keeps only the last one
+        vector = {}
+    made = frame(SHIPMENT, operation, piece.table, vector_to_wire(vector), packed, piece.more, form, *end)
     return made, max(count, len(packed) // BYTES_PER_ROW)
 
 

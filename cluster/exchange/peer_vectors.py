@@ -5,6 +5,7 @@ applied rows. It asks for those of the others only while somebody reads the coun
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import replace
 from typing import Final
 
 from exdbsql.cluster.exchange import frames
@@ -113,4 +114,4 @@ class PeerVectors:
 def _offered(vector: Vector) -> Knowledge:
     """Return the changes that a node has received, or that one of its row filters has excluded."""
     knowledge = Knowledge.of(vector)
-    return Knowledge(knowledge.bound, knowledge.gaps - knowledge.offered)
+    return replace(knowledge, gaps=knowledge.gaps - knowledge.offered)

@@ -240,8 +240,6 @@ def take_in(
 ) -> None:
     """After an exchange has stored its rows, set the knowledge, raise the floor and drop the dots of `gone`."""
     if dots is not None:
-        for origin, edges in knowledge.filled_since(dots.knowledge).edges.items():  # these may be tombstones
-            dots.swept[origin] = min(dots.swept.get(origin, 0), edges[0])
         dots.knowledge = knowledge
         dots.floor = merged(dots.floor, floor)
         dots.forget(gone)

@@ -17,6 +17,7 @@ Pruning is unsafe unless incarnations are numbered by consensus. They are unorde
 unknown one. A node that missed the pruning would restore deleted rows or report false conflicts.
 """
 
+import os
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -91,9 +92,22 @@ class Dots:
         get: returns the dot of a row or tombstone, or None.
         floor: tombstones that this vector covers may be gone.
         swept: no tombstone that this vector covers is left, so a sweep begins after it.
+        epoch: a random value that changes when a dot under `vector` arrives, and at a restart.
     """
 
-    __slots__ = ("_by_key", "_knowledge", "_logs", "_shared", "conflicts", "floor", "get", "highest", "swept", "vector")
+    __slots__ = (
+        "_by_key",
+        "_knowledge",
+        "_logs",
+        "_shared",
+        "conflicts",
+        "epoch",
+        "floor",
+        "get",
+        "highest",
+        "swept",
+        "vector",
+    )
 
     is_on_disk: ClassVar[bool] = False
 
@@ -106,6 +120,7 @@ class Dots:
         self.get: Callable[[Key], Dot | None] = self._by_key.get
         self.floor: dict[int, int] = {}
         self.swept: dict[int, int] = {}
+        self.epoch = os.urandom(8)
         self._logs: dict[int, CounterRanges[Block]] = {}
         self._shared: set[int] = set()  # the ids of the blocks that a reader may hold
 
@@ -149,6 +164,16 @@ class Dots:
             if dot[1] > self.vector.get(dot[0], 0):
                 self.highest = max(self.highest, dot[1])
                 self.vector[dot[0]] = dot[1]
+            else:
+                self.note_arrivals((dot,))
+
+    def note_arrivals(self, dots: Iterable[Dot]) -> None:
+        """Call before `assign`. A dot that fills a gap may lie behind the positions of sweeps and of receivers."""
+        if self._knowledge.gaps:
+            for origin, lowest in dict(sorted(dots, reverse=True)).items():
+                if covers(self.vector, (origin, lowest)):
+                    self.swept[origin] = min(self.swept.get(origin, 0), lowest - 1)
+                    self.epoch = os.urandom(8)
 
     def _record_many(self, made: KeyDots | DotRun) -> None:
         if isinstance(made, DotRun):
@@ -157,6 +182,7 @@ class Dots:
                 self._record_many(batch)
             return
         dots = list(map(itemgetter(1), made))
+        self.note_arrivals(dots)
         self.assign(list(map(itemgetter(0), made)), dots)
         self._advance(dict(sorted(dots, key=_counter)))
 
@@ -284,6 +310,7 @@ class Dots:
 
     def forget_tombstones(self, store: "TableStore", known_to_all: Mapping[int, int]) -> Iterator[tuple[int, int]]:
         """Drop the tombstones that `known_to_all` covers. Each step yields how many dots it has read and dropped."""
+        epoch = self.epoch
         for origin, block in self.blocks_between(self.swept, known_to_all):
             known = known_to_all.get(origin, 0)
             gone = {
@@ -295,7 +322,8 @@ class Dots:
                 self.floor[origin] = max(self.floor.get(origin, 0), *gone)
                 self.forget(gone.values())
             yield len(block), len(gone)
-        self.swept = merged(self.swept, known_to_all)
+        if self.epoch == epoch:
+            self.swept = merged(self.swept, known_to_all)
 
 
 def new_dots(

@@ -7,9 +7,14 @@ A member *clears* a tombstone in one of three ways:
 3. It takes no changes from the deleting node, and has evicted everything that this node had heard of at some time after
    the delete.
 
+An abandoned filter, or one old row that stays, would hold tombstones for ever. After a *grace period*, one filter is
+therefore enough for rule 1, and any eviction for rule 3. A node that has evicted rows itself grants this to nobody,
+because it cannot make complete shipments.
+
 The member may have changed the row before it cleared the tombstone. Rule 3 therefore counts only once this node has
 received all that the member had then, so that the conflict is noticed. The same holds for all rules if a tombstone can
-win a conflict and keep its dot. The losing change would otherwise revive the row on this node only.
+win a conflict and keep its dot. The losing change would otherwise revive the row on this node only. Changes that no
+member stores any more are not awaited.
 
 Clearances are kept in memory, so the members need not be online together. A member that gets the row after all learns
 of the delete from a complete shipment (shipments.py).
@@ -19,6 +24,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import reduce
 from operator import and_, or_
+from typing import Final
 
 from exdbsql.engine.mvcc.version_vectors import node_of
 from exdbsql.schema.base.dot_set import DotSet
@@ -26,33 +32,60 @@ from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.shipment import Inventory
 from exdbsql.schema.base.steps import Steps
 
+GRACE_ANSWERS: Final = 8640
+"""The grace period is between one and two times this many answers of a member. They take a day while it is connected."""
+
+
+@dataclass(slots=True)
+class _Grace:
+    """Delays a growing set of dots by the grace period."""
+
+    answers: int = 0
+    waiting: DotSet = field(default_factory=DotSet)
+    expired: DotSet = field(default_factory=DotSet)
+
+    def expired_among(self, dots: DotSet) -> DotSet:
+        """Count an answer, and return those of its dots that were present a grace period ago."""
+        if self.answers % GRACE_ANSWERS == 0:
+            self.expired, self.waiting = self.waiting, dots
+        self.answers += 1
+        return self.expired & dots
+
 
 @dataclass(slots=True)
 class _Member:
     """What is known of one member.
 
     Attributes:
-        bound: covers all that it had heard of at its last answer.
+        knowledge: as of its last answer.
         received, unrelated: the dots that rules 1 and 2 cleared then.
+        overdue: the dots that rule 1 cleared after the grace period.
+        lacking: this node's gaps in which the member stored nothing then.
         watched: this node's dots at an earlier sweep, for rule 3. Present ones would always include a recent row.
         deferred: cleared dots that become `confirmed` when this node has received `awaited`.
     """
 
-    bound: Mapping[int, int] = field(default_factory=dict)
+    knowledge: Knowledge = field(default_factory=Knowledge)
     received: DotSet = field(default_factory=DotSet)
     unrelated: DotSet = field(default_factory=DotSet)
+    overdue: DotSet = field(default_factory=DotSet)
+    lacking: DotSet = field(default_factory=DotSet)
     watched: DotSet = field(default_factory=DotSet)
     deferred: DotSet = field(default_factory=DotSet)
     awaited: DotSet = field(default_factory=DotSet)
     confirmed: DotSet = field(default_factory=DotSet)
+    filter_grace: _Grace = field(default_factory=_Grace)
+    eviction_grace: _Grace = field(default_factory=_Grace)
 
-    def outlived(self, inventory: Inventory, own: DotSet) -> DotSet:
-        """Return the dots that rule 3 clears."""
-        stored = DotSet.up_to(self.bound) - DotSet.up_to(inventory.absent)
-        if not inventory.absent or stored & self.watched:
+    def outlived(self, inventory: Inventory, own: DotSet, expired: DotSet) -> DotSet:
+        """Return the dots that rule 3 clears. The grace period of `expired` is over."""
+        if not inventory.absent:
             return DotSet()
-        found, self.watched = self.watched if stored & own else own, own
-        return found - _of_nodes(found, _nodes(self.bound))
+        stored = DotSet.up_to(self.knowledge.bound) - DotSet.up_to(inventory.absent)
+        found = expired
+        if not stored & self.watched:
+            found, self.watched = self.watched if stored & own else own, own
+        return found - _of_nodes(found, _nodes(self.knowledge.bound))
 
     def confirm(self, received_here: DotSet) -> None:
         """Let the deferred dots count if this node has caught up."""
@@ -66,6 +99,7 @@ class Clearances:
     def __init__(self) -> None:
         self._members: dict[int, _Member] = {}
         self._defers_all = False
+        self._own_filter_grace = _Grace()
 
     def learn(
         self, answers: Mapping[int, Inventory | None], asked_at: Mapping[int, int], own: Knowledge, *, deletes_win: bool
@@ -75,39 +109,47 @@ class Clearances:
         self._defers_all = deletes_win
         for node, inventory in answers.items():
             if inventory is not None:
-                self._members[node].bound = inventory.knowledge.bound
-        received_here = _received(own)
+                member, theirs = self._members[node], inventory.knowledge
+                member.knowledge = theirs
+                member.lacking = own.gaps - (theirs.offered - DotSet.up_to(inventory.absent))
+        lost = reduce(and_, (member.lacking for member in self._members.values()), own.gaps)
+        received_here = _received(own) | self._own_filter_grace.expired_among(own.offered) | lost
         for node, member in self._members.items():
             member.confirm(received_here)
             if (inventory := answers[node]) is not None:
-                self._judge(member, inventory, asked_at)
+                self._judge(member, inventory, asked_at, has_grace=not own.evicted)
                 member.confirm(received_here)
                 yield len(asked_at)
 
-    def _judge(self, member: _Member, inventory: Inventory, asked_at: Mapping[int, int]) -> None:
+    def _judge(self, member: _Member, inventory: Inventory, asked_at: Mapping[int, int], *, has_grace: bool) -> None:
         own, knowledge = DotSet.up_to(asked_at), inventory.knowledge
         member.received = _received(knowledge) & own
         member.unrelated = self._unrelated_to(member, asked_at) & own
-        had = reduce(or_, knowledge.filtered.values(), knowledge.received)
+        expiring = own if has_grace else DotSet()
+        member.overdue = member.filter_grace.expired_among(knowledge.offered & expiring)
+        expired = member.eviction_grace.expired_among(expiring)
         if member.deferred:
-            member.awaited &= had  # it may have lost its rows
+            member.awaited &= knowledge.offered  # it may have lost its rows
         else:
-            member.deferred, member.awaited = member.outlived(inventory, own), had
+            member.deferred, member.awaited = member.outlived(inventory, own, expired), knowledge.offered
             if self._defers_all:
-                member.deferred |= member.received | member.unrelated
+                member.deferred |= member.received | member.unrelated | member.overdue
 
     def _unrelated_to(self, member: _Member, asked_at: Mapping[int, int]) -> DotSet:
         """Apply rule 2. Any node's bound that covers a delete also covers all that the deleting node had heard of."""
         found: dict[int, int] = {}
-        for bound in (asked_at, *(other.bound for other in self._members.values())):
-            if bound.keys().isdisjoint(member.bound.keys()):
+        for bound in (asked_at, *(other.knowledge.bound for other in self._members.values())):
+            if bound.keys().isdisjoint(member.knowledge.bound.keys()):
                 found = merged(found, bound)
         return DotSet.up_to(found)
 
-    def cleared_by(self, node: int) -> DotSet:
-        """Return the dots whose tombstones this node can forget as far as one member is concerned."""
+    def cleared_by(self, node: int, epoch: bytes) -> DotSet:
+        """Return the dots whose tombstones this node can forget as far as one member is concerned, in this epoch."""
         member = self._members[node]
-        return member.confirmed if self._defers_all else member.confirmed | member.received | member.unrelated
+        if self._defers_all:
+            return member.confirmed
+        bookmarked = member.knowledge.gaps - member.knowledge.with_bookmark(epoch).gaps
+        return member.confirmed | member.received | member.unrelated | member.overdue | bookmarked
 
     def handed_to(self, nodes: Iterable[int]) -> DotSet:
         """Return the dots that one of these members has received, and that none of them needs."""

@@ -94,7 +94,7 @@ class Exchange:
             store = self._database.tables.get(table)
             if store is None or store.distributed is None:
                 return 0
-            return shipments.count_outside(store.distributed, Knowledge.of(vector).under(row_filter))
+            return shipments.count_lacking(store.distributed, Knowledge.of(vector), row_filter)
 
     def vectors(self, tables: Sequence[str]) -> dict[str, Knowledge]:
         """The knowledge of each table.
@@ -127,8 +127,7 @@ class Exchange:
     def _select(self, table: str, vector: Mapping[int, int], text: str | None) -> shipments.Selection:
         store, dots = self._dots(table)
         row_filter = None if text is None else self.compile_filter(store, text)
-        form = shipments.form_of(store, self._database.dictionary)
-        return shipments.select(store, dots, Knowledge.of(vector), text, row_filter, form)
+        return shipments.select(self._database, store, dots, Knowledge.of(vector), text, row_filter)
 
     def map_on_disk(self, table: str, cost: int) -> SpilledMap | None:
         """Return an empty map on disk, or None if a shipment of `cost` narrow rows for this table stays in memory."""

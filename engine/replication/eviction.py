@@ -72,9 +72,7 @@ class Eviction:
         tables = self._tables
         for name, table in tables.items():
             table.accept({node: found[name] for node, found in receipts.items()})
-        due = sorted(
-            tables.values(), key=lambda table: -table.store.definition.id
-        )  # most children follow their parents
+        due = sorted(tables.values(), key=lambda table: -table.store.definition.id)  # children are usually newer
         while due:
             table = due.pop(0)
             if (yield from table.run()):
@@ -94,7 +92,7 @@ class _TableEviction:
         self._condition = condition
         self._form = form_of(store, database.dictionary)
         self._references = database.links.incoming.get(store, ())
-        self._receivers: list[Causality] = []
+        self._receipts: Mapping[int, Inventory] = {}
         self._has_referenced_rows = False
 
     def check(self) -> None:
@@ -104,11 +102,10 @@ class _TableEviction:
 
     def accept(self, receipts: Mapping[int, Inventory]) -> None:
         """The dots of another table with the same name would prove nothing."""
-        compile_filter = partial(self._hooks.compile_filter, self.store)
         for node, receipt in receipts.items():
             if receipt.form != self._form:
                 raise altered_table(self.store.name, node)
-            self._receivers.append(Causality(node, receipt.knowledge, compile_filter))
+        self._receipts = receipts
 
     def waits_for(self, child: TableStore) -> bool:
         return self._has_referenced_rows and any(reference.child is child for reference in self._references)
@@ -149,7 +146,9 @@ class _TableEviction:
 
     def _confirmed(self, rows: Mapping[Key, Row | None]) -> dict[Key, Dot]:
         dots = {key: dot for key, dot in zip(rows, self._dots.get_many(list(rows)), strict=True) if dot is not None}
-        for receiver in self._receivers:
+        compile_filter = partial(self._hooks.compile_filter, self.store)
+        for node, receipt in self._receipts.items():
+            receiver = Causality(node, receipt.knowledge.with_bookmark(self._dots.epoch), compile_filter)
             dots = {key: dot for key, dot in dots.items() if holds(receiver, dot, rows[key])}
         return dots
 

@@ -165,4 +165,5 @@ def _assign_dots(one: Incoming, keys: Sequence[Key], dots: Sequence[Any], new_do
         keys, dots = list(itertools.compress(keys, dots)), list(filter(None, dots))
     if one.settled:
         dots = [next(new_dots) if dot == SETTLED_HERE else dot for dot in dots]
+    distributed.note_arrivals(dots)
     distributed.assign(keys, dots)

@@ -8,18 +8,21 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Block, Dots
+from exdbsql.engine.mvcc.version_vectors import Block, Dots, node_of
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.replication.pieces import piece_rows, read_slices
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.schema.base.dot_set import DotSet
-from exdbsql.schema.base.knowledge import Knowledge, merged
+from exdbsql.schema.base.knowledge import Bookmark, Knowledge, merged
 from exdbsql.schema.base.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.dictionary import Dictionary
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.state import EngineState
 
 COMPLETE_ORIGIN: Final = -1
 
@@ -81,11 +84,16 @@ class Selection:
 
 
 def select(
-    store: TableStore, dots: Dots, target: Knowledge, text: str | None, row_filter: RowFilter | None, form: str
+    database: "EngineState",
+    store: TableStore,
+    dots: Dots,
+    target: Knowledge,
+    text: str | None,
+    row_filter: RowFilter | None,
 ) -> Selection:
     """Capture the changes that `target` lacks under the row filter `text`. The caller holds the commit lock."""
-    own, known = dots.knowledge, target.under(text)
-    misses_deletes = bool(dots.floor) and not (DotSet.up_to(dots.floor) & own.held) <= known
+    own, known = replace(dots.knowledge, bookmarks={}), target.with_bookmark(dots.epoch).under(text)
+    misses_deletes = bool(dots.floor) and not (DotSet.up_to(dots.floor) & own.held) <= target.under(text)
     # A new target gets all rows anyway. Otherwise, the absence of a row proves nothing after an eviction.
     shares_origins = any(map(target.bound.get, own.bound))
     is_first_filtered = text is not None and bool(own) and not target
@@ -95,13 +103,16 @@ def select(
         marker, known = [(None, [list(pair) for pair in sorted(dots.floor.items())], COMPLETE_ORIGIN, 0)], DotSet()
     elif misses_deletes:  # the target must get them from another node
         own = replace(own, evicted=merged(own.evicted, dots.floor))
-    empty = TableShipment(store.name, own, (), form, row_filter=text)
+    if own.is_partial and target.is_fragmented:
+        own = replace(own, bookmarks={node_of(database.origin): Bookmark(dots.epoch, own.bound)})
+    empty = TableShipment(store.name, own, (), form_of(store, database.dictionary), row_filter=text)
     blocks = chain(_blocks_in_gaps(dots, known), dots.blocks_unknown_to(known.bound))
     return Selection(store, empty, marker, blocks, row_filter, omits_excluded=is_first_filtered)
 
 
-def count_outside(dots: Dots, known: DotSet) -> int:
-    """Return the number of rows and tombstones whose dots are not in `known`. The caller holds the commit lock."""
+def count_lacking(dots: Dots, target: Knowledge, text: str | None) -> int:
+    """Return the number of rows and tombstones that `target` lacks. The caller holds the commit lock."""
+    known = target.with_bookmark(dots.epoch).under(text)
     return dots.count_unknown_to(known.bound) + sum(len(block) for _, block in _blocks_in_gaps(dots, known))
 
 

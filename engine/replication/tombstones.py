@@ -53,16 +53,28 @@ def sweep(
     yield from clearances.learn(
         answers, asked_at, dots.knowledge, deletes_win=store.definition.on_conflict == NEWEST_WINS
     )
-    yield from forget(database, store, [_after_swept(dots, clearances.cleared_by(node)) for node in members])
+    cleared = DotSet.up_to(dots.vector)
+    for node in members:
+        cleared &= clearances.cleared_by(node, dots.epoch)
+    yield from forget(database, store, [(yield from _cleared_prefix(store, dots, cleared))])
     linked = [node for node in members if node in neighbours]
     if len(linked) < len(members) and database.sends_keys:  # feature level 3
-        yield from _evict(database, store, dots, _after_swept(dots, clearances.handed_to(linked)))
+        handed = yield from _cleared_prefix(store, dots, clearances.handed_to(linked))
+        yield from _evict(database, store, dots, handed)
 
 
-def _after_swept(dots: Dots, cleared: DotSet) -> dict[int, int]:
-    """Return the highest vector that covers only cleared tombstones."""
-    ranges = (cleared | DotSet.up_to(dots.swept)).edges
-    return {origin: edges[1] for origin, edges in ranges.items() if edges[0] == 0}
+def _cleared_prefix(store: TableStore, dots: Dots, cleared: DotSet) -> Steps[dict[int, int]]:
+    """Return a vector that covers only cleared tombstones. It crosses the gaps of `cleared` that have no tombstone."""
+    epoch, cleared = dots.epoch, cleared | DotSet.up_to(dots.swept)
+    prefix = cleared.bound
+    for origin, gaps in (DotSet.up_to(prefix) - cleared).edges.items():
+        for _, block in dots.blocks_between({origin: gaps[0]}, {origin: gaps[-1]}):
+            needed = [at for at, key in block.items() if (origin, at) not in cleared and store.newest(key) is None]
+            yield len(block)
+            if needed:
+                prefix[origin] = min(prefix[origin], min(needed) - 1)
+                break
+    return prefix if dots.epoch == epoch else {}
 
 
 def forget(database: "EngineState", store: TableStore, vectors: Iterable[Mapping[int, int]]) -> Steps[int]:
@@ -85,9 +97,12 @@ def forget(database: "EngineState", store: TableStore, vectors: Iterable[Mapping
 def _evict(database: "EngineState", store: TableStore, dots: Dots, handed: Mapping[int, int]) -> Steps[None]:
     if covers_all(dots.swept, handed):
         return
+    epoch = dots.epoch
     for keys in pieces(key for _, block in dots.blocks_between(dots.swept, handed) for key in block.values()):
         found = zip(keys, dots.get_many(keys), strict=True)
         gone = {key: dot for key, dot in found if dot and covers(handed, dot) and store.newest(key) is None}
         evict_keys(database, store, gone, ())
         yield len(keys)
+        if dots.epoch != epoch:
+            return
     dots.swept = merged(dots.swept, handed)

@@ -6,20 +6,23 @@ for which that is false. `Knowledge` is a version vector with these exceptions.
 Knowledge may understate. The cost is a row that travels again, or a conflict that is reported without need.
 """
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgpack
 
 from exdbsql.schema.base.dot_set import DotSet
 
 MAX_FILTERS: Final = 64
-"""A table remembers this many filters, and forgets the one that has brought nothing for longest."""
+"""A table remembers this many filters."""
 
 MAX_RANGES: Final = 1024
 """The most ranges of one origin in one set."""
+
+_NAME_OR_NUMBER: Final = re.compile(r'("[^"]*")|[0-9.]+')
 
 
 def merged(vector: Mapping[int, int], other: Mapping[int, int]) -> dict[int, int]:
@@ -33,6 +36,16 @@ def merged(vector: Mapping[int, int], other: Mapping[int, int]) -> dict[int, int
     return result
 
 
+class Bookmark(NamedTuple):
+    """Says that a node has received all that one sender stores under `vector`, while the sender's dots have this `epoch`.
+
+    The dots of a partial replica can be too scattered for MAX_RANGES. Its rows would otherwise travel in every exchange.
+    """
+
+    epoch: bytes
+    vector: Mapping[int, int]
+
+
 @dataclass(frozen=True, eq=False)
 class Knowledge(Mapping[int, int]):
     """The changes that a node has received. As a mapping, it is the version vector up to the first gap.
@@ -42,14 +55,16 @@ class Knowledge(Mapping[int, int]):
     Attributes:
         bound: covers every dot that the node has heard of.
         gaps: the dots under `bound` that it has not received, or only through a filter.
-        filtered: by the text of a row filter, the dots that it has received if their rows match.
+        filtered: by the text of a row filter, the dots that it has received if their rows match. The last used is last.
         evicted: a received row that this vector covers may be absent although nobody has deleted it.
+        bookmarks: by the ID of the sender. A shipment has only the one that its receiver is to keep.
     """
 
     bound: Mapping[int, int] = field(default_factory=dict)
     gaps: DotSet = field(default_factory=DotSet)
     filtered: Mapping[str, DotSet] = field(default_factory=dict)
     evicted: Mapping[int, int] = field(default_factory=dict)
+    bookmarks: Mapping[int, Bookmark] = field(default_factory=dict)
 
     @staticmethod
     def of(vector: Mapping[int, int]) -> "Knowledge":
@@ -70,12 +85,17 @@ class Knowledge(Mapping[int, int]):
         return isinstance(other, Mapping) and self._fields() == Knowledge.of(other)._fields()
 
     def _fields(self) -> tuple[object, ...]:
-        return self.bound, self.gaps, self.filtered, self.evicted
+        return self.bound, self.gaps, self.filtered, self.evicted, self.bookmarks
 
     @property
     def is_partial(self) -> bool:
         """Whether a version vector cannot express it."""
         return bool(self.gaps or self.filtered or self.evicted)
+
+    @property
+    def is_fragmented(self) -> bool:
+        """Whether `received` has at least half of MAX_RANGES, so that it may have dropped some."""
+        return any(len(edges) >= MAX_RANGES for edges in self.gaps.edges.values())
 
     @cached_property
     def received(self) -> DotSet:
@@ -99,18 +119,18 @@ class Knowledge(Mapping[int, int]):
         """Return the dots that a shipment with this filter can omit."""
         return self.received if row_filter is None else self.received | self.filtered.get(row_filter, DotSet())
 
-    def filled_since(self, earlier: "Knowledge") -> DotSet:
-        """Return the dots in the gaps of `earlier` that have been received since, with or without a filter."""
-        filled = DotSet()
-        for text in (None, *self.filtered) if earlier.gaps else ():
-            filled |= (self.under(text) - earlier.under(text)) & earlier.gaps
-        return filled
+    def with_bookmark(self, epoch: bytes) -> "Knowledge":
+        """Return the knowledge that holds for the stored rows and tombstones of the node with this epoch."""
+        for bookmark in self.bookmarks.values():
+            if bookmark.epoch == epoch:
+                return replace(self, gaps=self.gaps - DotSet.up_to(bookmark.vector))
+        return self
 
     def passed_on(self, row_filter: str | None, dots: DotSet | None = None) -> "Knowledge":
         """Return what a receiver gains from a shipment of this node: `dots`, or by default all that are held."""
         everything, dots = DotSet.up_to(self.bound), self.held if dots is None else dots
         if row_filter is None:
-            return Knowledge(self.bound, everything - dots)
+            return Knowledge(self.bound, everything - dots, bookmarks=self.bookmarks)
         return Knowledge(self.bound, everything, {row_filter: dots})
 
     def without(self, row_filter: str, dots: DotSet) -> "Knowledge":
@@ -125,8 +145,11 @@ class Knowledge(Mapping[int, int]):
         filtered = dict(self.filtered)
         for text, dots in other.filtered.items():
             filtered[text] = (filtered.pop(text, DotSet()) | dots).limited(MAX_RANGES)
-        needed = [(text, dots) for text, dots in filtered.items() if not dots <= received]
-        return Knowledge(bound, DotSet.up_to(bound) - received, dict(needed[-MAX_FILTERS:]), evicted)
+        needed = {text: dots for text, dots in filtered.items() if not dots <= received}
+        while len(needed) > MAX_FILTERS:
+            del needed[_least_useful(needed)]
+        gaps = DotSet.up_to(bound) - received
+        return Knowledge(bound, gaps, needed, evicted, {**self.bookmarks, **other.bookmarks} if gaps else {})
 
     def to_wire(self) -> Any:
         """Encode a version vector as a list of pairs, and partial knowledge as bytes."""
@@ -134,16 +157,26 @@ class Knowledge(Mapping[int, int]):
         if not self.is_partial:
             return bound
         filtered = [(text, list(dots.edges.items())) for text, dots in self.filtered.items()]
-        return msgpack.packb([bound, list(self.gaps.edges.items()), filtered, list(self.evicted.items())])
+        bookmarks = [(node, epoch, list(vector.items())) for node, (epoch, vector) in self.bookmarks.items()]
+        return msgpack.packb([bound, list(self.gaps.edges.items()), filtered, list(self.evicted.items()), *bookmarks])
 
     @staticmethod
     def from_wire(wire: Any) -> "Knowledge":
         """Decode the result of `to_wire`. Raises ValueError or TypeError if it is malformed."""
         if not isinstance(wire, bytes):
             return Knowledge(_vector(wire))
-        bound, gaps, filtered, evicted = msgpack.unpackb(wire)
+        bound, gaps, filtered, evicted, *marks = msgpack.unpackb(wire)
         sets = {str(text): _dot_set(edges) for text, edges in filtered}
-        return Knowledge(_vector(bound), _dot_set(gaps), sets, _vector(evicted))
+        bookmarks = {int(node): Bookmark(epoch, _vector(vector)) for node, epoch, vector in marks}
+        return Knowledge(_vector(bound), _dot_set(gaps), sets, _vector(evicted), bookmarks)
+
+
+def _least_useful(filters: Iterable[str]) -> str:
+    """Return the first filter of the largest group that differs only in numbers, as the runs of one with now() do."""
+    groups: dict[str, list[str]] = {}
+    for text in filters:
+        groups.setdefault(_NAME_OR_NUMBER.sub(r"\1", text), []).append(text)
+    return max(groups.values(), key=len)[0]
 
 
 def _vector(pairs: Any) -> dict[int, int]:
