@@ -21,7 +21,7 @@ from exdbsim.replica_network import Network
 from exdbsql.cluster.exchange import tasks
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.engine.mvcc.version_vectors import covers, node_of
-from exdbsql.engine.replication import eviction, pieces
+from exdbsql.engine.replication import clearances, eviction, pieces
 from exdbsql.engine.replication.resolution import Resolver
 from exdbsql.schema.errors import ConflictError
 
@@ -52,6 +52,7 @@ class PartialReplicas:
             closing(Network(Path(root), NODES, self.rng, self.is_star)) as self.network,
             patch.object(pieces, "PIECE_ROWS", self.rng.choice((2, 1000))),
             patch.object(tasks, "TURN_ROWS", 2),
+            patch.object(clearances, "GRACE_ANSWERS", 1),
             patch.object(Resolver, "resolve", self._watched_conflicts(Resolver.resolve)),
             patch.object(eviction, "evict_keys", self._watched_eviction(eviction.evict_keys)),
         ):
