@@ -1,7 +1,7 @@
 """Coordinates SCATTER and GATHER, which ship rows of DISTRIBUTED tables between nodes atomically.
 
 It implements version-vector merge (R10) and atomic exchange (R11). :class:`ExchangeCoordinator` runs in the listener
-thread and performs no I/O; it sends through an :class:`ExchangeHost`.
+thread and performs no I/O; it sends through an :class:`ExchangeHost`. participant.py serves the operations of other nodes.
 
 A scatter is a two-phase commit:
 
@@ -32,99 +32,31 @@ verdicts and failures arrive between their steps. A task that applies a verdict 
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import closing
-from dataclasses import dataclass
 from functools import partial
-from typing import Any, ClassVar, Protocol
 
 from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.exchange.evict import Evict, check_receivers
 from exdbsql.cluster.exchange.gather import Gather
-from exdbsql.cluster.exchange.operations import Done, Operation, count_unknown, prepare_complete
-from exdbsql.cluster.exchange.peer_vectors import SURVEY, PeerVectors
-from exdbsql.cluster.exchange.replies import Replies
+from exdbsql.cluster.exchange.host import ExchangeHost
+from exdbsql.cluster.exchange.operations import Done, Operation
+from exdbsql.cluster.exchange.participant import TIMEOUT_CHECKS, Participant
+from exdbsql.cluster.exchange.peer_vectors import PeerVectors
 from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.cluster.exchange.sweep import Sweep
 from exdbsql.cluster.information import ExchangeReport
-from exdbsql.cluster.state_machine import ExchangeStore, Vector
+from exdbsql.cluster.state_machine import ExchangeStore
 from exdbsql.cluster.threads.waits import cancelled
 from exdbsql.cluster.transport.wire import Frame
-from exdbsql.schema.base.shipment import Condition, Phase, Progress
-from exdbsql.schema.base.steps import BLOCKED, Steps
+from exdbsql.schema.base.shipment import Condition, Progress
 from exdbsql.schema.errors import (
     ClusterError,
     CommitOutcomeUnknownError,
     Error,
-    InternalError,
-    ProgrammingError,
     ProtocolError,
 )
 
 SWEEP_EVERY = 100
-"""After so many calls of `settle_orphans` deleted rows are looked at."""
-
-TIMEOUT_CHECKS = 600
-"""After so many calls of `settle_orphans` an operation that was prepared here is asked about, and one of this node's own ends if nothing
-was heard of it."""
-
-
-MANY = 1000
-"""Shipments that may be on their way to a node; who begins more of them speaks out of protocol."""
-
-
-class ExchangeHost(Protocol):
-    """The node services that an exchange coordinator uses."""
-
-    def send_bulk(self, node_id: int, frame: Frame) -> bool:
-        """Send over the bulk connection; False if the node is not connected."""
-        ...
-
-    def is_congested(self, node_id: int, operation: str) -> bool:
-        """Whether so much waits on the operation's connection that a sender should pause."""
-        ...
-
-    def run_tasks(self) -> None:
-        """Call ``tasks.work()`` of the coordinator from now on, until no task is left."""
-        ...
-
-    def connected(self) -> list[int]:
-        """The other nodes that are connected now."""
-        ...
-
-    def members(self) -> frozenset[int]:
-        """All members of the cluster, this node included; empty where there is none."""
-        ...
-
-    def neighbours(self) -> frozenset[int]:
-        """The other members that this node keeps links with, connected or not."""
-        ...
-
-    def waits_for(self) -> str:
-        """What this node waits for before it is a synchronised member, in words; "" where it is one."""
-        ...
-
-    def propose_verdict(self, operation: str, commit: bool, done: Callable[[object], None]) -> None:
-        """Propose a verdict; `done` gets the one that counts (a bool), or the error by which none was written."""
-        ...
-
-    def finish(self, failure: Error) -> None:
-        """Stop this node because it cannot apply the log."""
-        ...
-
-
-@dataclass(slots=True)
-class Prepared:
-    """An operation of another node that is prepared here and waits for its verdict.
-
-    Attributes:
-        origin: whose operation it is.
-        unsaid: what the origin is to hear as soon as a crash cannot take it back any more; None when it has.
-        age: calls of `settle_orphans` that it has seen.
-    """
-
-    origin: int
-    unsaid: dict[str, int] | None = None
-    age: int = 0
+"""The number of calls of `settle_orphans` between two sweeps."""
 
 
 class ExchangeCoordinator:
@@ -137,22 +69,16 @@ class ExchangeCoordinator:
         self._host = host
         self.peers = PeerVectors(store, host)
         self.tasks = tasks.Tasks(host.run_tasks)
-        self._serving: dict[str, int] = {}  # the origins of the operations for which a task sends or prepares rows
-        self._watchers: dict[str, int] = {}  # the origins that want PROGRESS frames
         self._count = 0
         self._own: dict[str, Operation] = {}
-        self._incoming: dict[tuple[int, str], frames.ShipmentReader] = {}
-        self._told: dict[tuple[int, str], Mapping[str, Vector]] = {}  # the vectors that an operation is founded on here
-        self._prepared: dict[str, Prepared] = {}
         self._turns = 0
-        self._answers = Replies(host, TIMEOUT_CHECKS)
         self._orphans: set[str] = set()  # prepared here, origin lost, no verdict proposed yet; and what is in doubt
         self._in_doubt: set[str] = set()  # own ones, of which nobody knows whether the proposed commit is in the log
+        self._participant = Participant(store, host, self.tasks, self.peers, self._own, self._orphans)
 
     def take_up(self) -> None:
         """Treat the operations prepared by an earlier incarnation as having lost their origin."""
-        self._prepared.update((name, Prepared(origin)) for name, origin in self._store.kept().items())
-        self._orphans.update(self._prepared)
+        self._participant.take_up()
 
     # ---- asked by the application ----
 
@@ -290,31 +216,15 @@ class ExchangeCoordinator:
             elif operation is not None:
                 operation.silent_for = 0
                 self._guarded(operation, lambda: operation.received(sender, step, fields))
-            return
-        handler = self._TO_PARTICIPANT.get(step)
-        if handler is None:
-            raise ProtocolError(f"unknown step {step} of an exchange")
-        try:
-            handler(self, sender, name, fields)
-        except Error:
-            raise
-        except Exception as error:  # rows that no table can have, and the like
-            raise ProtocolError(f"invalid exchange frame: {error!r:.200}") from error
+        else:
+            self._participant.received(sender, step, name, fields)
 
     def peer_lost(self, node_id: int) -> None:
         """Abort the operations that wait for a node whose connection was lost."""
         for operation in list(self._own.values()):
             if node_id in operation.nodes:
                 self._guarded(operation, partial(operation.lost, node_id))
-        begun = [key for key in self._incoming if key[0] == node_id]
-        for key in begun:
-            self._discard(*key)
-        self._told = {key: vectors for key, vectors in self._told.items() if key[0] != node_id}
-        served = [name for name, origin in self._serving.items() if origin == node_id]
-        for name in served:
-            self._abort(name)
-        self._answers.doubt(node_id, [*(name for _, name in begun), *served])
-        self._orphans.update(name for name, prepared in self._prepared.items() if prepared.origin == node_id)
+        self._participant.origin_lost(node_id)
         self.settle_orphans()
 
     def settle_orphans(self) -> None:
@@ -323,17 +233,10 @@ class ExchangeCoordinator:
         What has waited very long is asked for in the same way, for its verdict may have passed in a snapshot.
         """
         self._turns += 1
-        self._answers.look()
         self._store.free_garbage()
         if self._turns % SWEEP_EVERY == 0:
             self.sweep()
-        for name, prepared in list(self._prepared.items()):
-            self._say_prepared(name, prepared)
-            if name not in self.tasks:
-                prepared.age += 1
-                if prepared.age % TIMEOUT_CHECKS == 0:
-                    self._orphans.add(name)
-        self._report_progress()
+        self._participant.tick()
         for operation in list(self._own.values()):
             operation.silent_for += 1
             if operation.silent_for >= TIMEOUT_CHECKS:
@@ -342,58 +245,20 @@ class ExchangeCoordinator:
             self._orphans.discard(name)
             self._host.propose_verdict(name, False, partial(self._orphan_settled, name))
 
-    def _report_progress(self) -> None:
-        """The reports also keep the origin from timing out."""
-        for name, origin in list(self._watchers.items()):
-            progress = self._store.progress(name)
-            if progress is None:
-                del self._watchers[name]
-            elif name in self.tasks or name not in self._prepared:
-                self._answers.send(origin, name, frames.progress_frame(name, progress))
-
     def _orphan_settled(self, name: str, result: object) -> None:
         if isinstance(result, bool):
             self.verdict(name, result)
-        elif name in self._prepared or name in self._in_doubt:
+        elif self._participant.is_prepared(name) or name in self._in_doubt:
             self._orphans.add(name)
 
     def verdict(self, name: str, commit: bool) -> None:
         """The first verdict for an operation was applied in the log."""
-        prepared = self._prepared.pop(name, None)
         self._orphans.discard(name)
         self._in_doubt.discard(name)
-        if prepared is not None:
-            self.tasks.cancel(name)
-            self._serving.pop(name, None)
-            self.tasks.start(self._apply(name, prepared.origin, commit))
+        self._participant.verdict(name, commit)
         operation = self._own.get(name)
         if operation is not None:
             self._guarded(operation, lambda: operation.verdict(commit))
-
-    def _apply(self, name: str, origin: int, commit: bool) -> Steps[None]:
-        try:
-            yield from self._store.finish(name, commit)
-        except Error as error:  # the others have the rows: this node gets them when it starts again
-            self._host.finish(error)
-        except Exception as error:
-            self._host.finish(InternalError(f"cannot apply the rows of an exchange: {error!r:.200}"))
-            raise
-        else:
-            self.peers.partners.add(origin)
-            self._answers.send(origin, name, frames.frame(frames.FINISHED, name, commit))
-
-    def _discard(self, origin: int, name: str) -> None:
-        reader = self._incoming.pop((origin, name), None)
-        if reader is not None:
-            self.tasks.start(reader.discard())
-
-    def _abort(self, name: str) -> None:
-        """Drop another node's operation that cannot commit."""
-        self.tasks.cancel(name)
-        for operations in (self._serving, self._watchers, self._prepared):
-            operations.pop(name, None)
-        self._orphans.discard(name)
-        self.tasks.start(self._store.finish(name, False))
 
     def close(self, *, leaves: bool = True) -> None:
         """End running operations without a result and drop prepared ones, at shutdown.
@@ -405,164 +270,12 @@ class ExchangeCoordinator:
             operation.stop()
         self._own.clear()
         self.peers.close()
-        for name in [*self._serving, *self._prepared.keys() - (() if leaves else self._store.kept().keys())]:
-            self._abort(name)
-        self._prepared.clear()
+        self._participant.close(leaves=leaves)
         self.tasks.close()
 
     def _guarded(self, operation: Operation, work: Callable[[], None]) -> None:
         with operation.guard():
             work()
-
-    # ---- the other side of an operation ----
-
-    def _give_vectors(self, sender: int, name: str, fields: Sequence[Any]) -> None:
-        if name.startswith(SURVEY):
-            self.peers.send(sender, name)
-            return
-        tables = frames.tables_from_wire(fields[0])
-        if list(fields[1:]) == [True]:
-            self._serve(sender, name, self._send_inventories(sender, name, tables))
-            return
-        try:
-            vectors = self._store.vectors(tables)
-        except Error as error:
-            self._tell_failure(sender, name, error)
-            return
-        self._told[sender, name] = vectors
-        if len(self._told) > MANY:  # most come to nothing: their origin has no more than this node
-            del self._told[next(iter(self._told))]
-        self._answers.send(sender, name, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors)))
-
-    def _send_inventories(self, origin: int, name: str, tables: Sequence[str]) -> Steps[None]:
-        present = self._store.distributed_tables()
-        inventories = yield from self._store.inventories([table for table in tables if table in present])
-        self._answers.send(origin, name, frames.inventories_frame(name, inventories))
-
-    def _confirm(self, sender: int, name: str, fields: Sequence[Any]) -> None:
-        self._serve(
-            sender, name, self._send_receipts(sender, name, frames.tables_from_wire(fields[0]), bool(fields[1]))
-        )
-
-    def _send_receipts(self, origin: int, name: str, tables: Sequence[str], needs_disk: bool) -> Steps[None]:
-        inventories = yield from self._store.inventories(tables)
-        for operation in self._own.values():
-            if isinstance(operation, Evict):
-                operation.refuse_receipts(tables)
-        self._store.sync_receipts(needs_disk)
-        self._answers.send(origin, name, frames.inventories_frame(name, inventories))
-
-    def _ship(self, sender: int, name: str, fields: Sequence[Any]) -> None:
-        wanted = frames.vectors_from_wire(fields[0])
-        self._serve(sender, name, self._stream(sender, name, wanted, frames.filters_from_wire(fields[1:])))
-
-    def _serve(self, origin: int, name: str, steps: Steps[None]) -> None:
-        """Run a task for another node's operation. A failure aborts the operation and is reported to its origin."""
-
-        def guarded() -> Steps[None]:
-            try:
-                yield from steps
-            except Error as error:
-                self._abort(name)
-                self._tell_failure(origin, name, error)
-            except Exception as error:
-                self._abort(name)
-                self._tell_failure(origin, name, ClusterError("the shipped rows are invalid"))
-                raise ProtocolError(f"invalid exchange frame: {error!r:.200}") from error
-            self._serving.pop(name, None)
-
-        self._serving[name] = origin
-        self.tasks.start(guarded(), name)
-
-    def _stream(self, origin: int, name: str, wanted: Mapping[str, Vector], filters: Mapping[str, str]) -> Steps[None]:
-        if (total := count_unknown(self._store, wanted, filters)) > tasks.TURN_ROWS:
-            self._answers.send(origin, name, frames.progress_frame(name, Progress(Phase.TRANSFERRING, 0, total)))
-        with closing(self._store.read_changes(wanted, filters)) as pieces:
-            for piece in pieces:
-                if piece is None:
-                    yield BLOCKED
-                    continue
-                frame, cost = frames.shipment_frame(name, piece)
-                if not self._answers.send(origin, name, frame):
-                    return
-                yield cost
-                while piece.more and self._host.is_congested(origin, name):
-                    yield BLOCKED
-        self._answers.send(origin, name, frames.frame(frames.SHIPPED, name))
-
-    def _take_shipment(self, sender: int, name: str, fields: Sequence[Any]) -> None:
-        operation = self._own.get(name)
-        if operation is not None:
-            operation.silent_for = 0
-            self._guarded(operation, lambda: operation.received(sender, frames.SHIPMENT, fields))
-        elif (sender, name) in self._told:
-            # Else this is the rest of what was lost, or for a gather of this node that has ended: neither may be taken for a scatter.
-            if len(self._incoming) >= MANY and (sender, name) not in self._incoming:
-                raise ProtocolError("too many exchanges at once")
-            try:
-                self._incoming.setdefault((sender, name), frames.ShipmentReader(self._store.map_on_disk)).take(fields)
-            except ProtocolError:
-                raise
-            except Error as error:  # the spool cannot be written
-                self._cancelled(sender, name, ())
-                self._tell_failure(sender, name, error)
-
-    def _prepare(self, sender: int, name: str, fields: Sequence[Any]) -> None:
-        operation = self._own.get(name)
-        if operation is not None:
-            operation.silent_for = 0
-            self._guarded(operation, lambda: operation.received(sender, frames.SHIPPED, fields))
-            return
-        reader, told = self._incoming.pop((sender, name), None), self._told.pop((sender, name), None)
-        if reader is None or told is None:  # lost sight of the origin since, which may not know it
-            self._tell_failure(sender, name, ClusterError("an earlier part of the shipment was lost", retryable=True))
-            return
-        self._watchers[name] = sender
-        told = {table: told.get(table, {}) for table in reader.vectors}
-        self._serve(sender, name, self._validate(sender, name, reader, told, fields))
-
-    def _validate(
-        self, origin: int, name: str, reader: frames.ShipmentReader, told: Mapping[str, Vector], fields: Sequence[Any]
-    ) -> Steps[None]:
-        keep = frames.keep_from_wire(fields)
-        try:
-            (taken,) = yield from prepare_complete(self._store, name, told, [(origin, reader.shipments())], keep)
-        finally:
-            self.tasks.start(reader.discard())
-        prepared = self._prepared[name] = Prepared(origin, taken)
-        yield from self._keep(name, prepared, taken)
-
-    def _say_prepared(self, name: str, prepared: Prepared) -> None:
-        """Try again to make an operation durable, if that was not possible."""
-        if prepared.unsaid is not None and name not in self.tasks:
-            self._serve(prepared.origin, name, self._keep(name, prepared, prepared.unsaid))
-
-    def _keep(self, name: str, prepared: Prepared, taken: Mapping[str, int]) -> Steps[None]:
-        if (yield from self._store.keep(name)):
-            prepared.unsaid = None
-            self._answers.send(prepared.origin, name, frames.frame(frames.PREPARED, name, frames.counts_to_wire(taken)))
-
-    def _cancelled(self, sender: int, name: str, fields: Sequence[Any]) -> None:
-        self._discard(sender, name)
-        self._told.pop((sender, name), None)
-        prepared = self._prepared.get(name)
-        if sender == (self._serving.get(name) if prepared is None else prepared.origin):
-            self._abort(name)
-
-    def _tell_failure(self, sender: int, name: str, error: Error) -> None:
-        waits_for = isinstance(error, ProgrammingError) and self._host.waits_for()
-        if waits_for:  # it lacks what the others have defined meanwhile
-            error = ClusterError(f"the node is not ready: it waits for {waits_for}", retryable=True)
-        self._answers.send(sender, name, frames.frame(frames.FAILED, name, frames.error_to_wire(error)))
-
-    _TO_PARTICIPANT: ClassVar = {
-        frames.ASK_VECTORS: _give_vectors,
-        frames.CONFIRM: _confirm,
-        frames.WANT: _ship,
-        frames.SHIPMENT: _take_shipment,
-        frames.SHIPPED: _prepare,
-        frames.CANCEL: _cancelled,
-    }
 
 
 _TO_ORIGIN = frozenset({frames.VECTORS, frames.PREPARED, frames.FAILED, frames.FINISHED, frames.LOST, frames.PROGRESS})

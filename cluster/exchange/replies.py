@@ -16,7 +16,7 @@ MANY: Final = 1000
 
 
 class ReplyHost(Protocol):
-    """The node services that replies use; see ``coordinator.ExchangeHost``."""
+    """The node services that replies use; see ``host.ExchangeHost``."""
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool: ...
 

@@ -7,7 +7,8 @@ import msgpack
 import pytest
 
 from exdbsql.cluster.exchange import frames as exchange_frames
-from exdbsql.cluster.exchange.coordinator import TIMEOUT_CHECKS, ExchangeCoordinator
+from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
+from exdbsql.cluster.exchange.participant import TIMEOUT_CHECKS
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.base.shipment import Phase
@@ -183,7 +184,9 @@ def test_a_sender_pauses_while_its_connection_is_congested(kind: str, origin: in
     net.run()
     assert isinstance(results[0], OperationalError if cancels else ExchangeReport)
     assert len(net.stores[B].values("x")) == (0 if cancels else 2500)
-    assert not any(one.tasks or one._incoming or one._serving for one in net.coordinators.values())
+    assert not any(
+        one.tasks or one._participant._incoming or one._participant._serving for one in net.coordinators.values()
+    )
 
 
 def test_a_conflict_on_one_target_voids_the_operation_on_all() -> None:
@@ -344,7 +347,7 @@ def test_a_target_that_lost_sight_of_the_origin_for_a_moment_says_so() -> None:
     net = Net()
     net.stores[A].put("x", "a", 1)
     results = net.begin("scatter", A, ["x"], [B])
-    while not net.coordinators[B]._incoming:
+    while not net.coordinators[B]._participant._incoming:
         sender, to, frame = net.frames.popleft()
         net.coordinators[to].received(sender, frame)
     net.coordinators[B].peer_lost(A)
@@ -398,7 +401,7 @@ def test_the_rest_of_a_shipment_is_not_taken_for_all_of_it() -> None:
     for number in range(2500):
         net.stores[A].put("x", f"k{number}", number)
     results = net.begin("scatter", A, ["x"], [B])
-    while not net.coordinators[B]._incoming:
+    while not net.coordinators[B]._participant._incoming:
         net.deliver_one()
     net.coordinators[B].peer_lost(A)
     told = [frame for frame in net.frames if frame[0] == B]

@@ -8,7 +8,8 @@ import msgpack
 import pytest
 
 from exdbsql.cluster.exchange import frames
-from exdbsql.cluster.exchange.coordinator import MANY, ExchangeCoordinator
+from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
+from exdbsql.cluster.exchange.participant import MANY
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.runtime.digests import table_digest
@@ -174,8 +175,8 @@ def test_nonsense_is_refused_and_changes_nothing_by_half(seed: int) -> None:
         coordinator.settle_orphans()
     assert (
         not coordinator._own
-        and not coordinator._prepared
-        and not coordinator._incoming
+        and not coordinator._participant._prepared
+        and not coordinator._participant._incoming
         and not engine.exchange._pending
     )
 
@@ -187,4 +188,4 @@ def test_a_node_that_begins_without_end_is_stopped() -> None:
             coordinator.received(1, [11, frames.ASK_VECTORS, f"1-9-{number}", ["x"]])
             coordinator.received(1, [11, frames.SHIPMENT, f"1-9-{number}", "x", b"", pack_rows([]), False, ""])
     coordinator.peer_lost(1)
-    assert not coordinator._incoming
+    assert not coordinator._participant._incoming

@@ -1,7 +1,8 @@
 """Rules of the exchange broken on purpose, and mistakes that it once made: what the simulator must find."""
 
 from exdbsql.cluster.exchange import frames
-from exdbsql.cluster.exchange.coordinator import TIMEOUT_CHECKS, ExchangeCoordinator
+from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
+from exdbsql.cluster.exchange.participant import TIMEOUT_CHECKS
 from exdbsql.cluster.exchange.replies import Replies
 from exdbsql.cluster.exchange.scatter import Scatter
 from exdbsql.cluster.transport.wire import Frame
@@ -13,7 +14,7 @@ class DecidesForItself(ExchangeCoordinator):
     def settle_orphans(self) -> None:
         for name in list(self._orphans):
             self._orphans.discard(name)
-            if self._prepared.pop(name, None) is not None:
+            if self._participant._prepared.pop(name, None) is not None:
                 self.tasks.start(self._store.finish(name, False))
         super().settle_orphans()
 
@@ -34,7 +35,7 @@ class TakesWhatComesLate(ExchangeCoordinator):
 
     def received(self, sender: int, frame: Frame) -> None:
         if frame[1] == frames.SHIPMENT:
-            self._told.setdefault((sender, frame[2]), {})
+            self._participant._told.setdefault((sender, frame[2]), {})
         super().received(sender, frame)
 
 
@@ -42,5 +43,5 @@ class ForgetsWhatItAnswered(ExchangeCoordinator):
     """A node that lost sight of an origin keeps to itself that its answers may be lost."""
 
     def peer_lost(self, node_id: int) -> None:
-        self._answers = Replies(self._host, TIMEOUT_CHECKS)
+        self._participant._answers = Replies(self._host, TIMEOUT_CHECKS)
         super().peer_lost(node_id)

@@ -327,7 +327,7 @@ class ExchangeWorld(World):
 
     def _busy(self, node: SimNode) -> list[object]:
         coordinator, store = self.coordinators[node.id], node.machine.engine.exchange  # type: ignore[attr-defined]
-        return [*coordinator._own, *coordinator._prepared, *store._pending]
+        return [*coordinator._own, *coordinator._participant._prepared, *store._pending]
 
     def _wait_for(self, node: SimNode, kind: str, keep: str) -> None:
         over: list[bool] = []
