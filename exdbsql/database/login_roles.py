@@ -7,6 +7,8 @@
 3. A node first catches up, because another node may just have changed a role or created a database. Without
    a prompt answer it uses the roles that it has, because local reads and LOCAL tables need no quorum.
 4. A detached node does not wait for its cluster, and uses the roles that it has.
+5. A site does not catch up, because its link may be slow. The exception is a name that could mean the superuser only
+   because the first role has not arrived yet.
 """
 
 from contextlib import suppress
@@ -28,16 +30,22 @@ def has_roles(database: Database, user: str | None, *, allows_stored: bool) -> b
         return True
     if replication.has_synchronised or replication.is_detached:
         return True
-    has_stored = replication.is_ready and len(database.dictionary.access.roles) > 1
+    has_stored = replication.is_ready and _has_other_roles(database)
     return allows_stored and has_stored and bool(replication.node.reads.was_cut_off)
 
 
-def needs_refresh(database: Database) -> bool:
+def _has_other_roles(database: Database) -> bool:
+    return len(database.dictionary.access.roles) > 1
+
+
+def needs_refresh(database: Database, user: str | None) -> bool:
     """Whether to call `refresh_roles` before a login. This function does not block."""
     replication = database.replication
     if replication is None or replication.is_detached or not replication.is_ready:
         return False
     if not (replication.has_synchronised or replication.node.reads.was_cut_off):
+        return False
+    if replication.node.params.hub_only and (not user or user == SUPERUSER or _has_other_roles(database)):
         return False
     return bool(replication.node.status().has_quorum and not replication.node.reads.is_cut_off)
 

@@ -75,7 +75,7 @@ class AccessRules:
         if not login_roles.has_roles(database, user, allows_stored=self._authenticator.policy.use_stored_roles):
             error = login_roles.roles_unavailable()
             raise web.HTTPServiceUnavailable(text=f"{error.message}\n{error.hint}\n")
-        if user and user != SUPERUSER and login_roles.needs_refresh(database):
+        if user and user != SUPERUSER and login_roles.needs_refresh(database, user):
             login_roles.refresh_roles(database)
 
     def _check_cleartext(self, peer: Peer) -> None:

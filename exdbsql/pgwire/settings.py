@@ -15,12 +15,6 @@ if TYPE_CHECKING:
 SERVER_VERSION: Final = "15.0"
 EXTENSION_PREFIX: Final = "_pq_."
 
-CLIENT_DEFAULTS: Final = {
-    "default_transaction_isolation": READ_COMMITTED,
-    "read_consistency": "current",
-    "row_locks": "wait",
-    "sequence_allocation": "ordered",
-}
 _NOT_SETTINGS: Final = ("user", "database", "options", "replication")
 _PRIVILEGED: Final = tuple(name for name, setting in SETTINGS.items() if setting.is_privileged)
 _REPORTED: Final = (
@@ -28,6 +22,16 @@ _REPORTED: Final = (
     *("IntervalStyle", "server_encoding", "session_authorization", "standard_conforming_strings", "TimeZone"),
     *("is_superuser", "server_version", "in_hot_standby"),
 )
+
+
+def client_defaults(*, hub_only: bool) -> dict[str, str]:
+    """The defaults of PostgreSQL's clients. A site holds no read lease, so each `current` statement would ask the hub."""
+    return {
+        "default_transaction_isolation": READ_COMMITTED,
+        "read_consistency": "local" if hub_only else "current",
+        "row_locks": "wait",
+        "sequence_allocation": "ordered",
+    }
 
 
 def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
@@ -43,7 +47,8 @@ def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
     for name in ("session_authorization", "role", *_PRIVILEGED):
         if name in given:
             settings.set(name, given.pop(name))  # unlike set_defaults, this checks the privileges
-    settings.set_defaults({name: value for name, value in CLIENT_DEFAULTS.items() if name not in of_role} | given)
+    defaults = client_defaults(hub_only=settings.get("hub_only") == "on")
+    settings.set_defaults({name: value for name, value in defaults.items() if name not in of_role} | given)
     settings.report_version(SERVER_VERSION)
     session.autocommit = True
 

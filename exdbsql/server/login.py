@@ -154,7 +154,7 @@ class Login(asyncio.Protocol):
             if now() >= deadline:
                 raise login_roles.roles_unavailable()
             yield from self._pause()
-        if login_roles.needs_refresh(database):
+        if login_roles.needs_refresh(database, user):
             yield from self._refresh_roles(min(wait_s, login_roles.REFRESH_TIMEOUT_S))
 
     def _refresh_roles(self, timeout_s: float) -> Generator[None, None, None]:

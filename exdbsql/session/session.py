@@ -112,6 +112,8 @@ class Session:
         in_cluster = database.replication is not None
         if database.replication is not None:
             self.settings.is_standby = database.replication.is_standby
+            if database.replication.node.params.hub_only:
+                self.settings.report_hub_only()
         locks = SessionCoordination(database, self.settings, self._running, self.notice)
         self.coordination: SessionCoordination = locks
         block = TransactionBlock(database.engine, self.settings, locks, in_cluster=in_cluster)

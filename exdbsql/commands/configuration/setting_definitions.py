@@ -133,6 +133,7 @@ _HONOURED: Final = {
 }
 _READ_ONLY: Final = {
     "block_size": integer("8192", 8192, 8192),
+    "hub_only": boolean("off"),
     "in_hot_standby": boolean("off"),
     "integer_datetimes": boolean("on"),
     "is_superuser": boolean("on"),

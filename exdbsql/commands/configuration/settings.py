@@ -103,6 +103,10 @@ class Settings:
         """Replace `server_version`, for clients that expect a version of PostgreSQL."""
         self._defaults = {**self._defaults, "server_version": version}
 
+    def report_hub_only(self) -> None:
+        """Turn `hub_only` on."""
+        self._defaults = {**self._defaults, "hub_only": "on"}
+
     def report_connection_limit(self, limit: int) -> None:
         """Replace `max_connections` with the server's limit."""
         self._defaults = {**self._defaults, "max_connections": str(limit)}

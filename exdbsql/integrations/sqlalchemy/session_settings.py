@@ -1,14 +1,15 @@
 """Gives a new session the settings that it would have over PostgreSQL's protocol."""
 
 from exdbsql import Connection, DatabaseError, NotSupportedError, ProgrammingError
-from exdbsql.pgwire.settings import CLIENT_DEFAULTS, parse_options
+from exdbsql.pgwire.settings import client_defaults, parse_options
 from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED, INVALID_PARAMETER_VALUE, UNDEFINED_COLUMN, UNDEFINED_OBJECT
 
 
 def apply_settings(connection: Connection, options: str, application_name: str | None) -> None:
     """`options` has libpq's syntax. It overrides the settings of the role, which override the defaults."""
     of_role = _role_settings(connection)
-    for name, value in CLIENT_DEFAULTS.items():
+    hub_only = connection.execute("SELECT current_setting('hub_only', true)").fetchone() == ("on",)
+    for name, value in client_defaults(hub_only=hub_only).items():
         if name not in of_role:
             _set_if_known(connection, name, value)
     settings = dict(parse_options(options))

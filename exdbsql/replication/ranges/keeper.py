@@ -41,7 +41,7 @@ class RangeKeeper:
     ) -> None:
         self._engine, self._node, self._require_quorum, self._ask = engine, node, require_quorum, ask
         disk = None if folder is None else RangeFile(folder)
-        self._own = OwnRanges(engine, disk, lambda: node.status().cluster, self.wake)
+        self._own = OwnRanges(engine, disk, lambda: node.status().cluster, self.wake, is_site=node.params.hub_only)
         self._asking, self._starting, self._is_due = new_lock(), new_lock(), Event()
         self._has_thread = self._is_closed = False
         self._synchronised_as: tuple[int, int] | None = None

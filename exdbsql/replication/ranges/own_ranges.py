@@ -42,12 +42,14 @@ class OwnRanges:
         disk: None on an in-memory node.
         cluster: returns the ID of the node's cluster, or 0 if it is unknown.
         on_batch: called when a request may have become due.
+        is_site: whether the node is ``hub_only``.
     """
 
     def __init__(
-        self, engine: Engine, disk: RangeDisk | None, cluster: Callable[[], int], on_batch: Callable[[], None]
+        self, engine: Engine, disk: RangeDisk | None, cluster: Callable[[], int], on_batch: Callable[[], None], *, is_site: bool = False
     ) -> None:
         self._engine, self._disk, self._cluster, self._on_batch = engine, disk, cluster, on_batch
+        self._is_site = is_site
         self._lock = new_lock()
         self._ranged: tuple[Dictionary | None, dict[int, RangedSequence]] = (None, {})
         self._saved, is_copy = ([], False) if disk is None else disk.read()
@@ -152,7 +154,7 @@ class OwnRanges:
             upcoming = free.start
         elif not has_more:
             return 0
-        return ranged.wanted(upcoming, stock.left, is_durable=self._disk is not None)
+        return ranged.wanted(upcoming, stock.left, is_durable=self._disk is not None, is_site=self._is_site)
 
     def _save(self) -> None:
         if self._disk is not None:

@@ -19,7 +19,10 @@ LARGEST_RANGE: Final = 10**10
 """Lasts three years at 100 values a second. 900,000 such ranges fit below 2**53."""
 
 FIRST_RANGE: Final = 10**7
-"""Limits a node's first range while such ranges fit an integer, because programs store bigint keys in integers."""
+"""Limits a node's first range while such ranges fit an integer, because programs store bigint keys in integers.
+
+A site is exempt, because it may be unable to renew its range for a long time.
+"""
 
 _FIRST_RANGES_END: Final = 2**31 - FIRST_RANGE
 _DURABLE_SHARE: Final = 128
@@ -51,10 +54,10 @@ class RangedSequence(NamedTuple):
         share = self._left(upcoming) // (_DURABLE_SHARE if is_durable else _MEMORY_SHARE)
         return max(BLOCK, _rounded(min(share, self.largest)))
 
-    def wanted(self, upcoming: int, left: int, *, is_durable: bool) -> int:
+    def wanted(self, upcoming: int, left: int, *, is_durable: bool, is_site: bool) -> int:
         """The size of the next range of a node that has `left` values, or 0 if these suffice."""
         size = first = self.size(upcoming, is_durable=is_durable)
-        if abs(upcoming) < _FIRST_RANGES_END:
+        if abs(upcoming) < _FIRST_RANGES_END and not is_site:
             first = min(size, max(BLOCK, FIRST_RANGE // abs(self.sequence.increment)))
         if 2 * left >= first:
             return 0

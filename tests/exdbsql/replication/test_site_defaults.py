@@ -1,0 +1,115 @@
+"""With the defaults of any client, work on node-local tables does not make a site wait for its hub."""
+
+from contextlib import contextmanager
+
+import psycopg
+import pytest
+import sqlalchemy
+
+from exdbsql.database.login_roles import needs_refresh
+from exdbsql.replication.ranges.sizes import LARGEST_RANGE
+
+from ..auth.test_login_in_cluster import native, serving
+from ..real_nodes import nodes
+
+HUB, SITE = 0, 1
+SCHEMA = """
+CREATE TABLE stock (id integer PRIMARY KEY, n integer);
+CREATE DISTRIBUTED TABLE sale (id bigserial PRIMARY KEY, n integer UNIQUE);
+CREATE LOCAL TABLE job (id serial PRIMARY KEY);
+"""
+SHOW = "SHOW read_consistency"
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with nodes(tmp_path, (1, 0), SCHEMA, start=False) as made:
+        made.start(HUB)
+        made.start(SITE, hub_only=True)
+        made.ready()
+        yield made
+
+
+@pytest.fixture
+def service(cluster):
+    cluster.connect(SITE).execute("CREATE USER ann PASSWORD 'sesame'")
+    cluster.connect(SITE).execute("GRANT ALL ON stock, sale, job, sale_id_seq, job_id_seq TO ann")
+    with serving(cluster.databases[SITE]) as made:
+        yield made
+
+
+def connect(service, **more):
+    return psycopg.connect(f"postgresql://ann:sesame@{service.address}/postgres", **more)
+
+
+def shown(service, **more):
+    """The setting as psycopg and the SQLAlchemy dialect see it."""
+    url = sqlalchemy.make_url(f"exdbsql://ann:sesame@{service.address}").update_query_dict(more)
+    engine = sqlalchemy.create_engine(url, poolclass=sqlalchemy.NullPool)
+    with connect(service, **more) as con, engine.connect() as other:
+        con.execute("RESET ALL")
+        return {con.execute(SHOW).fetchone()[0], other.exec_driver_sql(SHOW).scalar()}
+
+
+def test_the_default_is_local_and_explicit_settings_win(cluster, service):
+    assert shown(service) == {"local"}
+    assert shown(service, options="-c read_consistency=current") == {"current"}
+    with serving(cluster.databases[HUB]) as hub:
+        assert shown(hub) == {"current"}
+    cluster.connect(SITE).execute("ALTER ROLE ann SET read_consistency = linearizable")
+    assert shown(service) == {"linearizable"}
+
+
+@contextmanager
+def messages_to_hub(cluster):
+    replica, kinds = cluster.node(HUB)._runtime.replica, []
+    step = replica.step
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(replica, "step", lambda *given: (kinds.append(given), step(*given))[1])
+        yield kinds
+
+
+def test_logins_and_node_local_transactions_ask_the_hub_nothing(cluster, service):
+    cluster.connect(SITE).execute("SELECT nextval('sale_id_seq'), nextval('job_id_seq')")
+    with messages_to_hub(cluster) as kinds:
+        assert native(service, "ann") == "ann"
+        with connect(service) as con:
+            con.execute("INSERT INTO sale (n) VALUES (%s)", [1])
+            con.execute("INSERT INTO job DEFAULT VALUES")
+            con.commit()
+            con.execute("SELECT nextval('sale_id_seq') FROM sale FOR UPDATE")
+            con.execute("UPDATE sale SET n = (SELECT count(*) FROM stock)")
+            con.execute("LOCK sale, job")
+            con.execute("DELETE FROM job")
+    assert not kinds
+
+
+def test_locking_writes_use_the_latest_replicated_row(cluster, service):
+    hub = cluster.connect(HUB)
+    with connect(service) as con:
+        con.execute("INSERT INTO stock VALUES (1, 0)")
+        con.commit()
+        for sql, expected in [
+            ("UPDATE stock SET n = n + 1 RETURNING n", 11),
+            ("SELECT n FROM stock FOR UPDATE", 21),
+            ("INSERT INTO stock VALUES (1) ON CONFLICT (id) DO UPDATE SET n = stock.n + 1 RETURNING n", 32),
+        ]:
+            hub.execute("UPDATE stock SET n = n + 10")
+            assert con.execute(sql).fetchall() == [(expected,)]
+            con.commit()
+        hub.execute("INSERT INTO stock VALUES (2, 0)")
+        assert con.execute("INSERT INTO stock VALUES (2, 1) ON CONFLICT DO NOTHING").rowcount == 0
+        hub.execute("INSERT INTO stock VALUES (3, 0)")
+        with pytest.raises(psycopg.errors.UniqueViolation):
+            con.execute("INSERT INTO stock VALUES (3, 1)")
+
+
+def test_a_site_without_roles_asks_before_it_takes_a_name_for_the_superuser(cluster):
+    assert [needs_refresh(cluster.databases[SITE], user) for user in ("ann", "exdb", None)] == [True, False, False]
+
+
+def test_the_first_bigint_range_of_a_site_is_full(cluster):
+    engine = cluster.databases[SITE].engine
+    sequence = engine.dictionary.sequences["sale_id_seq"]
+    first = cluster.connect(SITE).execute("SELECT nextval('sale_id_seq')").fetchone()[0]
+    assert engine.sequences.ledgers[sequence.id].holdings[SITE].intervals == ((first, first + LARGEST_RANGE - 1),)
