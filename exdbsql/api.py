@@ -353,6 +353,7 @@ def join_cluster(
         max_rows=params.sync_msg_objects,
         max_bytes=params.sync_msg_size,
         storage=storage,
+        hub_only=params.hub_only,
         **options,
     )
     replication.save_rows_in(folder, {at for at, one in enumerate(params.nodes) if one.qrank})

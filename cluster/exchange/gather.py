@@ -81,7 +81,7 @@ class Gather(Operation):
     def _later_changes(self) -> Steps[dict[tuple[int, str], ScratchMap]]:
         """By place of the source and table, the keys of each shipment that may supersede rows of an earlier one."""
         found: dict[tuple[int, str], ScratchMap] = {}
-        for place, (_, reader) in enumerate(self._shipped):
+        for place, (_, reader) in enumerate(self._shipped[1:], 1):
             for table, vector in reader.vectors.items():
                 new = vector.held - Knowledge.of(self._vectors[table]).under(self._filters.get(table))
                 bounds = (earlier.vectors.get(table, Knowledge()).bound for _, earlier in self._shipped[:place])

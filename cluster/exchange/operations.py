@@ -191,4 +191,4 @@ def _check_complete(store: ExchangeStore, told: Mapping[str, Vector]) -> None:
 def _is_behind(vector: Vector, other: Vector) -> bool:
     """Whether `other` covers a change that `vector` does not."""
     vector, other = Knowledge.of(vector).bound, Knowledge.of(other).bound
-    return any(counter > vector.get(origin, 0) for origin, counter in other.items())
+    return vector != other and any(counter > vector.get(origin, 0) for origin, counter in other.items())

@@ -114,4 +114,4 @@ class PeerVectors:
 def _offered(vector: Vector) -> Knowledge:
     """Return the changes that a node has received, or that one of its row filters has excluded."""
     knowledge = Knowledge.of(vector)
-    return replace(knowledge, gaps=knowledge.gaps - knowledge.offered)
+    return replace(knowledge, gaps=knowledge.gaps - knowledge.offered) if knowledge.gaps else knowledge

@@ -178,11 +178,14 @@ def _common(vector: Vector, own: Vector) -> Vector:
     known = Knowledge.of(vector)
     if known.is_partial:
         return known
-    return {origin: min(counter, known.bound.get(origin, 0)) for origin, counter in Knowledge.of(own).bound.items()}
+    ours, theirs = Knowledge.of(own).bound, known.bound
+    return {**ours, **{origin: heard for origin, last in ours.items() if (heard := theirs.get(origin, 0)) < last}}
 
 
 def _adds_knowledge(piece: TableShipment, known: Vector) -> bool:
     """A target must also hear of evicted changes that it has missed, so that it reports them."""
     own, theirs = Knowledge.of(piece.vector), Knowledge.of(known)
+    if not theirs.is_partial and own.bound.items() <= theirs.bound.items():
+        return False
     has_missed = any(counter > theirs.bound.get(origin, 0) for origin, counter in own.evicted.items())
     return has_missed or not own.held <= theirs.under(piece.row_filter)

@@ -127,7 +127,8 @@ class Dots:
     @property
     def knowledge(self) -> Knowledge:
         """What this node has received. Setting it never lowers `vector`."""
-        return replace(self._knowledge, bound=dict(self.vector))
+        bound = dict(self.vector)
+        return replace(self._knowledge, bound=bound) if self._knowledge.is_partial else Knowledge(bound)
 
     @knowledge.setter
     def knowledge(self, knowledge: Knowledge) -> None:
@@ -236,6 +237,8 @@ class Dots:
             if moved:
                 self._compact(origin, start)
             start = log.start_of(counter)
+        elif id(block) not in self._shared:
+            return block
         return self._writable(log, start)
 
     def _writable(self, log: CounterRanges[Block], start: int) -> Block:
@@ -280,9 +283,9 @@ class Dots:
         self._unlog([self._by_key.pop(key) for key in keys if key in self._by_key])
 
     def _blocks(self, low: Mapping[int, int], high: Mapping[int, int], *, shares: bool) -> Iterator[tuple[int, Block]]:
-        for origin, log in sorted(self._logs.items()):
-            known, last = low.get(origin, 0), high.get(origin, 0)
-            for start in log.overlapping(known + 1, last) if known < last else ():
+        for origin in sorted([one for one, last in high.items() if low.get(one, 0) < last and one in self._logs]):
+            log, known = self._logs[origin], low.get(origin, 0)
+            for start in log.overlapping(known + 1, high[origin]):
                 block = log[start]
                 if start <= known:
                     block = {counter: key for counter, key in block.items() if counter > known}

@@ -23,7 +23,7 @@ from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.rebuilds import RowChange, loses_key, moved_writes
 from exdbsql.engine.txn.write_set import key_from_wire, rows_by_key
-from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.dot_set import NO_DOTS, DotSet
 from exdbsql.schema.base.hybrid_clock import FIRST_TIMESTAMP, next_counter
 from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap
@@ -65,7 +65,7 @@ class Incoming:
     size: int = 0
     needs_timestamps: bool = False
     conflicts: ConflictLog = field(default_factory=ConflictLog)
-    evicted_unheard: DotSet = field(default_factory=DotSet)
+    evicted_unheard: DotSet = NO_DOTS
 
     @property
     def writes(self) -> Mapping[Key, Row | None]:
@@ -147,6 +147,8 @@ class Incoming:
 
     def dots_for(self, origin: int) -> KeyDots:
         """All dots, with new ones of this node where it settled a conflict."""
+        if SETTLED_HERE not in self.dots.values():
+            return sorted(self.dots.items(), key=itemgetter(1))
         counter = itertools.count(self.next_dot(origin)[1])
         made = [(key, (origin, next(counter)) if dot == SETTLED_HERE else dot) for key, dot in self.dots.items()]
         made.sort(key=itemgetter(1))

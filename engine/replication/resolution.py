@@ -13,6 +13,8 @@ New dots of identical versions are timestamps, so that rule 5 applies when they 
 resolve each other's resolutions for ever.
 """
 
+from collections.abc import Sequence
+from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.conflict_log import ResolvedConflict
@@ -52,9 +54,7 @@ class Resolver:
         self._rule = policy.rule if keep is None else None
         self._rule_text = str(policy) if keep is None else f"keep {keep}"
         self._position = None if policy.column is None else table.column_index(policy.column)
-        json_columns = [column.name for column in table.columns if JSON in (column.type, column.type.element)]
-        key_columns = table.primary_key.columns if table.primary_key else ()
-        self._columns = table.column_names, key_columns, json_columns
+        self._table = table
 
     def resolve(self, target: Version, source: Version) -> Resolution | None:
         """Return None if the user has to choose a side."""
@@ -84,6 +84,13 @@ class Resolver:
         return ResolvedConflict(
             time_us, self._rule_text, *self._columns, loser.row, losing_node, winner.row, winning_node
         )
+
+    @cached_property
+    def _columns(self) -> tuple[Sequence[str], Sequence[str], Sequence[str]]:
+        """The names of all columns, of the key columns, and of the json columns."""
+        table = self._table
+        json_columns = [column.name for column in table.columns if JSON in (column.type, column.type.element)]
+        return table.column_names, table.primary_key.columns if table.primary_key else (), json_columns
 
 
 def _time_order(version: Version) -> tuple[int, int]:

@@ -35,7 +35,7 @@ from exdbsql.engine.replication.resolution import KEEP_SOURCE, Resolver, Version
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
 from exdbsql.schema.base.dot_set import DotSet
-from exdbsql.schema.base.knowledge import Knowledge, merged
+from exdbsql.schema.base.knowledge import NO_KNOWLEDGE, Knowledge, merged
 from exdbsql.schema.base.shipment import (
     EXCLUDED,
     Change,
@@ -88,7 +88,7 @@ class RowMerge:
         self._has_level_3 = database.sends_keys or not database.in_cluster
         self._conflicts = conflicts
         self._compile = partial(exchanges.compile_filter, incoming.store)
-        self._theirs = Causality(source, Knowledge(), self._compile)
+        self._theirs = Causality(source, NO_KNOWLEDGE, self._compile)
         self._filter: str | None = None
         self._earlier = incoming.gained  # from the earlier sources of this exchange
         self._runs: deque[tuple[Sequence[Key], int, Sequence[int]]] = deque()
@@ -127,7 +127,7 @@ class RowMerge:
         self._filter = piece.row_filter
         self._check_overlap()
         self._incoming.gained |= piece.gain
-        if self._filter is None:
+        if self._filter is None and self._theirs.knowledge.evicted:
             unheard = evicted_unheard(self._source, self._theirs.knowledge, self._dots.knowledge)
             self._incoming.evicted_unheard |= unheard
 
@@ -151,7 +151,8 @@ class RowMerge:
                 self._incoming.gained |= theirs.passed_on(self._filter, DotSet.of(dots))
 
     def _ours(self) -> Causality:
-        return Causality(node_of(self._database.origin), self._dots.knowledge | self._earlier, self._compile)
+        known = self._dots.knowledge | self._earlier if self._earlier else self._dots.knowledge
+        return Causality(node_of(self._database.origin), known, self._compile)
 
     def _own_dots(self, keys: Sequence[Key]) -> list[Dot | None]:
         """The dots of these keys after the changes of the earlier sources."""
@@ -243,7 +244,7 @@ class RowMerge:
         """Whether the source has seen every version that this node has of these rows."""
         if self._earlier and any(self._incoming.dots_of(keys)):
             return False
-        return self._theirs.knowledge.held.includes_all(list(filter(None, self._dots.get_many(keys))))
+        return self._theirs.knowledge.holds_all(list(filter(None, self._dots.get_many(keys))))
 
     def _merge_each(self, changes: ChangeColumns, ours: Causality) -> Sequence[Key]:
         """Apply the rules row by row. Return the keys that get a new row or dot."""

@@ -11,7 +11,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Block, Dots, node_of
+from exdbsql.engine.mvcc.version_vectors import Block, Dots, covers_all, node_of
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.replication.pieces import piece_rows, read_slices
 from exdbsql.engine.txn.reads import Reads
@@ -92,32 +92,35 @@ def select(
     row_filter: RowFilter | None,
 ) -> Selection:
     """Capture the changes that `target` lacks under the row filter `text`. The caller holds the commit lock."""
-    own, known = replace(dots.knowledge, bookmarks={}), target.with_bookmark(dots.epoch).under(text)
-    misses_deletes = bool(dots.floor) and not (DotSet.up_to(dots.floor) & own.held) <= target.under(text)
+    own, (bound, gaps) = dots.knowledge, target.with_bookmark(dots.epoch).bound_and_gaps(text)
+    if own.bookmarks:
+        own = replace(own, bookmarks={})
+    may_miss_deletes = bool(dots.floor) and (target.is_partial or not covers_all(target.bound, dots.floor))
+    misses_deletes = may_miss_deletes and not (DotSet.up_to(dots.floor) & own.held) <= target.under(text)
     # A new target gets all rows anyway. Otherwise, the absence of a row proves nothing after an eviction.
     shares_origins = any(map(target.bound.get, own.bound))
     is_first_filtered = text is not None and bool(own) and not target
     is_complete = is_first_filtered or (misses_deletes and not (own.evicted and shares_origins))
     marker: list[Change] = []
     if is_complete:
-        marker, known = [(None, [list(pair) for pair in sorted(dots.floor.items())], COMPLETE_ORIGIN, 0)], DotSet()
+        marker = [(None, [list(pair) for pair in sorted(dots.floor.items())], COMPLETE_ORIGIN, 0)]
+        bound, gaps = {}, DotSet()
     elif misses_deletes:  # the target must get them from another node
         own = replace(own, evicted=merged(own.evicted, dots.floor))
     if own.is_partial and target.is_fragmented:
         own = replace(own, bookmarks={node_of(database.origin): Bookmark(dots.epoch, own.bound)})
     empty = TableShipment(store.name, own, (), form_of(store, database.dictionary), row_filter=text)
-    blocks = chain(_blocks_in_gaps(dots, known), dots.blocks_unknown_to(known.bound))
+    blocks = chain(_blocks_in_gaps(dots, gaps), dots.blocks_unknown_to(bound))
     return Selection(store, empty, marker, blocks, row_filter, omits_excluded=is_first_filtered)
 
 
 def count_lacking(dots: Dots, target: Knowledge, text: str | None) -> int:
     """Return the number of rows and tombstones that `target` lacks. The caller holds the commit lock."""
-    known = target.with_bookmark(dots.epoch).under(text)
-    return dots.count_unknown_to(known.bound) + sum(len(block) for _, block in _blocks_in_gaps(dots, known))
+    bound, gaps = target.with_bookmark(dots.epoch).bound_and_gaps(text)
+    return dots.count_unknown_to(bound) + sum(len(block) for _, block in _blocks_in_gaps(dots, gaps))
 
 
-def _blocks_in_gaps(dots: Dots, known: DotSet) -> Iterator[tuple[int, Block]]:
-    wanted = DotSet.up_to(known.bound) - known
+def _blocks_in_gaps(dots: Dots, wanted: DotSet) -> Iterator[tuple[int, Block]]:
     if not wanted:
         return iter(())
     low = dots.vector | {origin: edges[0] for origin, edges in wanted.edges.items()}

@@ -11,7 +11,7 @@ One thread at a time may use a transaction; any number of transactions may run o
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
@@ -53,15 +53,20 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.statement_start import StatementStart
 
 
-class Savepoint(NamedTuple):
-    """A position in the journal, with the immutable state at that position."""
+Savepoint: TypeAlias = tuple[
+    Deferral, int, PrivateCatalog | None, PrivateCatalog | None, frozenset[TableStore], DeferredEvents | None
+]
+"""A position in the journal, with the immutable state there. It is a plain tuple because many statements take one."""
 
-    length: int
-    deferral: Deferral = AS_DEFINED
-    catalog: PrivateCatalog | None = None
-    temporary: PrivateCatalog | None = None
-    emptied: frozenset[TableStore] = frozenset()
-    deferred_events: DeferredEvents | None = None
+
+def initial_savepoint(temporary: PrivateCatalog | None) -> Savepoint:
+    """The savepoint of a transaction that has not begun."""
+    return AS_DEFINED, 0, None, temporary, frozenset(), None
+
+
+def with_deferral_of(mark: Savepoint, other: Savepoint) -> Savepoint:
+    """Return `mark` with the constraint modes of `other`."""
+    return other[:1] + mark[1:]
 
 
 class StartTimes(Protocol):
@@ -269,18 +274,22 @@ class Transaction(Reads):
 
     def savepoint(self) -> Savepoint:
         """The argument for `rollback_to`."""
-        length = self.open_journal().position
-        return Savepoint(length, self.deferral, self.catalog, self.temporary, self.emptied, self.deferred_events)
+        if self.journal is None:
+            self.journal, position = Journal(), 0
+        else:
+            position = self.journal.position
+        return self.deferral, position, self.catalog, self.temporary, self.emptied, self.deferred_events
 
     def rollback_to(self, mark: Savepoint) -> None:
         """Undo all changes since `mark`, which stays valid."""
-        self.open_journal().undo_to(mark.length)
-        self.deferral, self.deferred_events = mark.deferral, mark.deferred_events
-        if self.catalog is not mark.catalog:
-            self.discard_writes_outside(mark.catalog)
-        self.catalog, self.emptied = mark.catalog, mark.emptied
-        self.has_unlisted_reads |= mark.catalog is None
-        self.temporary = mark.temporary
+        deferral, position, catalog, temporary, emptied, deferred_events = mark
+        self.open_journal().undo_to(position)
+        self.deferral, self.deferred_events = deferral, deferred_events
+        if self.catalog is not catalog:
+            self.discard_writes_outside(catalog)
+        self.catalog, self.emptied = catalog, emptied
+        self.has_unlisted_reads |= catalog is None
+        self.temporary = temporary
 
     def discard_writes_outside(self, catalog: PrivateCatalog | None) -> None:
         """After DDL is undone, drop the writes to uncommitted tables that `catalog` lacks."""

@@ -45,7 +45,7 @@ def needs_refresh(database: Database, user: str | None) -> bool:
         return False
     if not (replication.has_synchronised or replication.node.reads.was_cut_off):
         return False
-    if replication.node.params.hub_only and (not user or user == SUPERUSER or _has_other_roles(database)):
+    if replication.hub_only and (not user or user == SUPERUSER or _has_other_roles(database)):
         return False
     return bool(replication.node.status().has_quorum and not replication.node.reads.is_cut_off)
 

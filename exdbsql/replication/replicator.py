@@ -83,6 +83,7 @@ class Replication:
         node_id: this node's id.
         max_rows, max_bytes: limits of one snapshot chunk. 0 bytes selects the default.
         start_timeout_s: how long the first use of a replicated table waits for membership.
+        hub_only: whether the node starts as a site.
 
     Attributes:
         node: the cluster node, after `attach_node`.
@@ -103,9 +104,11 @@ class Replication:
         max_bytes: int = 0,
         start_timeout_s: float = 60.0,
         storage: NodeStorage | None = None,
+        hub_only: bool = False,
     ) -> None:
         self.node_id = node_id
         self.storage = storage
+        self.hub_only = hub_only
         self.is_ready = self._is_member = self.has_diverged = False
         self.forget_plans: Callable[[], None] = lambda: None
         self._engine = engine

@@ -306,12 +306,12 @@ class Pipeline:
                 transaction.note_reads(planned.read_tables)
             if transaction.snapshot < self._engine.rebuilt_at:
                 self._check_tables(planned, transaction)
+            is_logged = transaction.log is not None
+            arguments = (run_logged, block, planned, call, values) if is_logged else (call, transaction, values)
             if self._in_cluster and planned.may_change_node_local:
-                in_context = partial(run_restartable, block, planned, in_context)
-            if transaction.log is None:
-                outcome = in_context(call, transaction, values)
+                outcome = run_restartable(block, planned, in_context, arguments)
             else:
-                outcome = in_context(run_logged, block, planned, call, values)
+                outcome = in_context(*arguments)
             if block.early is not None and planned.writes:
                 block.early.after_statement(block.enter())  # A replay replaces the transaction.
             self._running.shield()

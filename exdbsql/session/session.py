@@ -112,7 +112,7 @@ class Session:
         in_cluster = database.replication is not None
         if database.replication is not None:
             self.settings.is_standby = database.replication.is_standby
-            if database.replication.node.params.hub_only:
+            if database.replication.hub_only:
                 self.settings.report_hub_only()
         locks = SessionCoordination(database, self.settings, self._running, self.notice)
         self.coordination: SessionCoordination = locks

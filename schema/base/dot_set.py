@@ -4,7 +4,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from operator import and_, gt, or_
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 Edges: TypeAlias = tuple[int, ...]
 """Ascending bounds of ranges: (0, 4, 6, 9) stands for the counters 1 to 4 and 7 to 9."""
@@ -36,13 +36,13 @@ class DotSet:
         return bisect_left(self.edges.get(dot[0], ()), dot[1]) % 2 == 1
 
     def __or__(self, other: "DotSet") -> "DotSet":
-        return self._combine(other, or_) if other else self
+        return self._combine(other, or_) if self and other else self or other
 
     def __and__(self, other: "DotSet") -> "DotSet":
-        return self._combine(other, and_)
+        return self._combine(other, and_) if self and other else NO_DOTS
 
     def __sub__(self, other: "DotSet") -> "DotSet":
-        return self._combine(other, gt) if other else self
+        return self._combine(other, gt) if self and other else self
 
     def __le__(self, other: "DotSet") -> bool:
         return not self - other
@@ -67,15 +67,27 @@ class DotSet:
         return DotSet({origin: edges[:2] + edges[2:][2 - 2 * count :] for origin, edges in self.edges.items()})
 
     def _combine(self, other: "DotSet", includes: Callable[[bool, bool], bool]) -> "DotSet":
-        found = (
-            (origin, _combined(self.edges.get(origin, ()), other.edges.get(origin, ()), includes))
-            for origin in {**self.edges, **other.edges}
-        )
-        return DotSet({origin: edges for origin, edges in found if edges})
+        """Visit only the origins in which the sets differ. An old table has thousands of others."""
+        left, right = self.edges, other.edges
+        found = dict(left) if includes(True, True) else {}
+        for origin in _differing(left, right):
+            if edges := _combined(left.get(origin, ()), right.get(origin, ()), includes):
+                found[origin] = edges
+            else:
+                found.pop(origin, None)
+        return DotSet(found)
+
+
+NO_DOTS: Final = DotSet()
+
+
+def _differing(left: Mapping[int, object], right: Mapping[int, object]) -> list[int]:
+    """Return the origins whose entries differ, or that only one side has, in ascending order."""
+    return sorted({origin for origin, _ in left.items() ^ right.items()})
 
 
 def _combined(left: Edges, right: Edges, includes: Callable[[bool, bool], bool]) -> Edges:
-    if left == right or not left or not right:
+    if not left or not right:
         return (left or right) if includes(bool(left), bool(right)) else ()
     result: list[int] = []
     for edge in sorted({*left, *right}):

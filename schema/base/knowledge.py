@@ -7,14 +7,14 @@ Knowledge may understate. The cost is a row that travels again, or a conflict th
 """
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 import msgpack
 
-from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.dot_set import NO_DOTS, DotSet
 
 MAX_FILTERS: Final = 64
 """A table remembers this many filters."""
@@ -27,6 +27,8 @@ _NAME_OR_NUMBER: Final = re.compile(r'("[^"]*")|[0-9.]+')
 
 def merged(vector: Mapping[int, int], other: Mapping[int, int]) -> dict[int, int]:
     """The least vector that covers what either does."""
+    if not vector and all(other.values()):
+        return dict(other)
     result = dict(vector)
     if other.items() <= vector.items():
         return result
@@ -61,7 +63,7 @@ class Knowledge(Mapping[int, int]):
     """
 
     bound: Mapping[int, int] = field(default_factory=dict)
-    gaps: DotSet = field(default_factory=DotSet)
+    gaps: DotSet = NO_DOTS
     filtered: Mapping[str, DotSet] = field(default_factory=dict)
     evicted: Mapping[int, int] = field(default_factory=dict)
     bookmarks: Mapping[int, Bookmark] = field(default_factory=dict)
@@ -69,7 +71,7 @@ class Knowledge(Mapping[int, int]):
     @staticmethod
     def of(vector: Mapping[int, int]) -> "Knowledge":
         """Return the knowledge that a version vector stands for."""
-        return vector if isinstance(vector, Knowledge) else Knowledge(vector)
+        return vector if type(vector) is Knowledge else Knowledge(vector)
 
     def __getitem__(self, origin: int) -> int:
         gaps = self.gaps.edges.get(origin)
@@ -90,7 +92,7 @@ class Knowledge(Mapping[int, int]):
     @property
     def is_partial(self) -> bool:
         """Whether a version vector cannot express it."""
-        return bool(self.gaps or self.filtered or self.evicted)
+        return bool(self.gaps.edges or self.filtered or self.evicted)
 
     @property
     def is_fragmented(self) -> bool:
@@ -115,6 +117,12 @@ class Knowledge(Mapping[int, int]):
             dots |= filtered
         return dots
 
+    def holds_all(self, dots: Collection[tuple[int, int]]) -> bool:
+        """Whether `held` has each of these dots. For a few dots, building that set would cost more."""
+        if self.is_partial or len(dots) > len(self.bound):
+            return self.held.includes_all(dots)
+        return all(counter <= self.bound.get(origin, 0) for origin, counter in dots)
+
     def under(self, row_filter: str | None) -> DotSet:
         """Return the dots that a shipment with this filter can omit."""
         return self.received if row_filter is None else self.received | self.filtered.get(row_filter, DotSet())
@@ -126,8 +134,18 @@ class Knowledge(Mapping[int, int]):
                 return replace(self, gaps=self.gaps - DotSet.up_to(bookmark.vector))
         return self
 
+    def bound_and_gaps(self, row_filter: str | None) -> tuple[Mapping[int, int], DotSet]:
+        """Return `under` as the least vector that covers it, and the dots under that vector that it lacks."""
+        if not self.is_partial:
+            return self.bound, NO_DOTS
+        known = self.under(row_filter)
+        bound = known.bound
+        return bound, DotSet.up_to(bound) - known
+
     def passed_on(self, row_filter: str | None, dots: DotSet | None = None) -> "Knowledge":
         """Return what a receiver gains from a shipment of this node: `dots`, or by default all that are held."""
+        if row_filter is None and dots is None and not self.is_partial:
+            return self
         everything, dots = DotSet.up_to(self.bound), self.held if dots is None else dots
         if row_filter is None:
             return Knowledge(self.bound, everything - dots, bookmarks=self.bookmarks)
@@ -177,6 +195,9 @@ def _least_useful(filters: Iterable[str]) -> str:
     for text in filters:
         groups.setdefault(_NAME_OR_NUMBER.sub(r"\1", text), []).append(text)
     return max(groups.values(), key=len)[0]
+
+
+NO_KNOWLEDGE: Final = Knowledge()
 
 
 def _vector(pairs: Any) -> dict[int, int]:

@@ -46,7 +46,13 @@ class OwnRanges:
     """
 
     def __init__(
-        self, engine: Engine, disk: RangeDisk | None, cluster: Callable[[], int], on_batch: Callable[[], None], *, is_site: bool = False
+        self,
+        engine: Engine,
+        disk: RangeDisk | None,
+        cluster: Callable[[], int],
+        on_batch: Callable[[], None],
+        *,
+        is_site: bool = False,
     ) -> None:
         self._engine, self._disk, self._cluster, self._on_batch = engine, disk, cluster, on_batch
         self._is_site = is_site

@@ -240,8 +240,9 @@ class SessionLocks(StatementLocks):
 
     def mark(self) -> Mark:
         """The position for a savepoint."""
-        self.settle()
-        return self.position, len(self.weak), len(self._shared), len(self.notifications.pending)
+        if self._queue:
+            self.settle()
+        return len(self._granted), len(self.weak), len(self._shared), len(self.notifications.pending)
 
     def rollback_to(self, mark: Mark) -> None:
         """Release the locks taken since a savepoint."""

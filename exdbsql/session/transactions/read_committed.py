@@ -23,11 +23,12 @@ of more than `MAX_ROWS` rows.
 """
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from functools import partial
 from itertools import chain
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 from uuid import UUID
 
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
@@ -74,7 +75,8 @@ def _kept(value: Any) -> Any:
     return value
 
 
-class _Entry(NamedTuple):
+@dataclass(slots=True)
+class _Entry:
     """A statement that has run. `before` has the session's values at its start, and `given` what it took from sequences."""
 
     planned: PlannedStatement
@@ -102,12 +104,12 @@ def run_logged(block: TransactionBlock, planned: PlannedStatement, call: Call, v
 
 
 def _attempt(block: TransactionBlock, planned: PlannedStatement, call: Call, values: Any) -> Any:
-    transaction, session = block.enter(), block.given_values
+    transaction, session = block.transaction or block.enter(), block.given_values
     before = session.copy()
     given = session.statement = {}
     try:
         outcome = call(transaction, values)
-        if planned.writes:
+        if planned.writes and transaction.snapshot != transaction._database.head[0]:
             refresh(block, transaction)
     finally:
         session.statement = None
@@ -146,8 +148,11 @@ def _note(transaction: Transaction, entry: _Entry) -> None:
         return
     if type(entry.outcome) is not list:
         transaction.log.append(entry)
-    else:  # The caller may change the list that it gets.
-        transaction.log.append(entry._replace(outcome=[*entry.outcome]) if len(entry.outcome) <= MAX_ROWS else None)
+    elif len(entry.outcome) <= MAX_ROWS:
+        entry.outcome = [*entry.outcome]  # The caller may change the list that it gets.
+        transaction.log.append(entry)
+    else:
+        transaction.log.append(None)
 
 
 def refresh(block: TransactionBlock, transaction: Transaction) -> None:
@@ -197,9 +202,9 @@ def replay(block: TransactionBlock, conflict: ConflictError) -> None:
     transaction.is_read_only = False  # it may have become so after its changes
     try:
         marks, block.is_replaying = [transaction.savepoint()], True
-        for _, call, values, outcome, transaction.deferral, before, given in entries:
-            transaction.given_values = before.again(given)
-            if call(transaction, values) != outcome:
+        for entry in entries:
+            transaction.deferral, transaction.given_values = entry.deferral, entry.before.again(entry.given)
+            if entry.call(transaction, entry.values) != entry.outcome:
                 raise conflict
             marks.append(transaction.savepoint())
     except BaseException as problem:

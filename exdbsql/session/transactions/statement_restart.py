@@ -12,18 +12,18 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.session.transactions.read_committed import is_current
-from exdbsql.session.transactions.transaction_block import TransactionBlock
+from exdbsql.session.transactions.transaction_block import NamedSavepoint, TransactionBlock
 
 
 def run_restartable(
-    block: TransactionBlock, planned: PlannedStatement, run: Callable[..., Any], *arguments: Any
+    block: TransactionBlock, planned: PlannedStatement, run: Callable[..., Any], arguments: tuple[Any, ...]
 ) -> Any:
     """Return ``run(*arguments)``, or undo the statement and raise DefinitionsChanged."""
-    transaction = block.enter()
+    transaction = block.transaction or block.enter()
     if transaction.isolation != READ_COMMITTED or transaction.catalog is not None or transaction.emptied:
         return run(*arguments)
     engine, snapshot, journal = transaction._database, transaction.snapshot, transaction.journal
-    start = block.savepoint(transaction)
+    position = block.position(transaction)
     try:
         outcome = run(*arguments)
     except (ConflictError, IntegrityError):  # A check may have mixed old and new tables. A true violation recurs.
@@ -36,6 +36,7 @@ def run_restartable(
             if journal is None and type(outcome) in (int, list) and not block.cursors:
                 transaction.journal = None  # Nothing has a position in it.
             return outcome
+    start = NamedSavepoint("", *position)
     block.go_back(transaction, start)
     block.locks.undo_effects()
     if transaction.log is not None:

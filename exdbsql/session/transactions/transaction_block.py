@@ -17,7 +17,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.discarded import report_discarded
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.session_sequences import SessionValues
-from exdbsql.engine.txn.transaction import Savepoint, StartTimes, Transaction
+from exdbsql.engine.txn.transaction import Savepoint, StartTimes, Transaction, initial_savepoint, with_deferral_of
 from exdbsql.replication.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import SERIALIZABLE
@@ -27,6 +27,8 @@ from exdbsql.session.locking.coordination import SessionCoordination
 from exdbsql.session.locking.locks import NO_LOCKS, Mark
 from exdbsql.session.transactions.temporary_tables import TemporaryTables
 from exdbsql.session.transactions.transaction_modes import UNSPECIFIED, TransactionModes
+
+_NO_CURSORS: frozenset[OpenCursor] = frozenset()
 
 
 @dataclass(slots=True)
@@ -193,7 +195,7 @@ class TransactionBlock:
         """Continue with a replayed transaction. `marks` are the savepoints between its statements."""
         old, self.transaction = self.transaction, transaction
         for savepoint in self._savepoints:
-            savepoint.mark = marks[savepoint.statements]._replace(deferral=savepoint.mark.deferral)
+            savepoint.mark = with_deferral_of(marks[savepoint.statements], savepoint.mark)
         if old is not None:
             self._undo(old)
 
@@ -364,12 +366,17 @@ class TransactionBlock:
 
     def savepoint(self, transaction: Transaction | None, name: str = "") -> NamedSavepoint:
         """The argument for `go_back`."""
-        return NamedSavepoint(
-            name,
-            Savepoint(0, temporary=self.temporary.catalog) if transaction is None else transaction.savepoint(),
-            len(transaction.log or ()) if transaction else 0,
+        return NamedSavepoint(name, *self.position(transaction))
+
+    def position(
+        self, transaction: Transaction | None
+    ) -> tuple[Savepoint, int, Values, frozenset[OpenCursor], bool, Mark]:
+        """The fields of a `NamedSavepoint` after its name, for a caller that rarely goes back."""
+        return (
+            initial_savepoint(self.temporary.catalog) if transaction is None else transaction.savepoint(),
+            len(transaction.log) if transaction and transaction.log else 0,
             self._settings.values,
-            frozenset(self.cursors.values()),
+            frozenset(self.cursors.values()) if self.cursors else _NO_CURSORS,
             self.modes.read_only,
             self.locks.mark(),
         )

@@ -1,11 +1,10 @@
 """With the defaults of any client, work on node-local tables does not make a site wait for its hub."""
 
-from contextlib import contextmanager
-
 import psycopg
 import pytest
 import sqlalchemy
 
+from exdbsql.cluster.core.messages import ReadRequest
 from exdbsql.database.login_roles import needs_refresh
 from exdbsql.replication.ranges.sizes import LARGEST_RANGE
 
@@ -60,28 +59,44 @@ def test_the_default_is_local_and_explicit_settings_win(cluster, service):
     assert shown(service) == {"linearizable"}
 
 
-@contextmanager
-def messages_to_hub(cluster):
-    replica, kinds = cluster.node(HUB)._runtime.replica, []
-    step = replica.step
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(replica, "step", lambda *given: (kinds.append(given), step(*given))[1])
-        yield kinds
+def record_requests(cluster, monkeypatch):
+    """Return a list that gets each request for a lock or a current read that reaches the hub."""
+    runtime, requests = cluster.node(HUB)._runtime, []
+    step, receive = runtime.replica.step, runtime.locks.service.receive
+
+    def record_read(sender, message):
+        if isinstance(message, ReadRequest):
+            requests.append(message)
+        step(sender, message)
+
+    def record_lock(sender, fields):
+        requests.append(fields)
+        receive(sender, fields)
+
+    monkeypatch.setattr(runtime.replica, "step", record_read)
+    monkeypatch.setattr(runtime.locks.service, "receive", record_lock)
+    return requests
 
 
-def test_logins_and_node_local_transactions_ask_the_hub_nothing(cluster, service):
+def test_logins_and_node_local_transactions_ask_the_hub_nothing(cluster, service, monkeypatch):
     cluster.connect(SITE).execute("SELECT nextval('sale_id_seq'), nextval('job_id_seq')")
-    with messages_to_hub(cluster) as kinds:
-        assert native(service, "ann") == "ann"
-        with connect(service) as con:
-            con.execute("INSERT INTO sale (n) VALUES (%s)", [1])
-            con.execute("INSERT INTO job DEFAULT VALUES")
-            con.commit()
-            con.execute("SELECT nextval('sale_id_seq') FROM sale FOR UPDATE")
-            con.execute("UPDATE sale SET n = (SELECT count(*) FROM stock)")
-            con.execute("LOCK sale, job")
-            con.execute("DELETE FROM job")
-    assert not kinds
+    requests = record_requests(cluster, monkeypatch)
+    assert native(service, "ann") == "ann"
+    with connect(service) as con:
+        con.execute("INSERT INTO sale (n) VALUES (%s)", [1])
+        con.execute("INSERT INTO job DEFAULT VALUES")
+        con.commit()
+        con.execute("SELECT nextval('sale_id_seq') FROM sale FOR UPDATE")
+        con.execute("UPDATE sale SET n = (SELECT count(*) FROM stock)")
+        con.execute("LOCK sale, job")
+        con.execute("DELETE FROM job")
+        con.commit()
+        assert not requests
+        con.execute("SET read_consistency = current; TABLE sale; RESET read_consistency")
+        assert requests
+        requests.clear()
+        con.execute("LOCK stock")
+        assert requests
 
 
 def test_locking_writes_use_the_latest_replicated_row(cluster, service):
