@@ -19,7 +19,7 @@ Done = Callable[[ExchangeReport | Exception], None]
 
 
 class OperationHost(Protocol):
-    """The node services that an operation uses; see ``coordinator.ExchangeHost``."""
+    """The node services that an operation uses; see ``host.ExchangeHost``."""
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool: ...
 

@@ -142,16 +142,16 @@ class Replay:
                     pass
 
     def _shipped(self, _: int, operation: str, source: int, tables: Sequence[Any]) -> None:
-        self._database.exchange.prepare_again(operation, source, tables)
+        self._database.exchange.log.prepare_again(operation, source, tables)
 
     def _settled(self, _: int, operation: str) -> None:
         run_steps(self._database.exchange.finish(operation, False))
 
     def _staged(self, _: int, operation: str, number: int, piece: Sequence[Any]) -> None:
-        self._database.exchange.stage_again(operation, number, piece)
+        self._database.exchange.log.stage_again(operation, number, piece)
 
     def _installed(self, _: int, operation: str, first_dots: Sequence[Any]) -> None:
-        self._database.exchange.install_again(operation, dict(first_dots))
+        self._database.exchange.log.install_again(operation, dict(first_dots))
 
     def _changes(self, changes: Sequence[Any]) -> Changes:
         made: Changes = [(store := self._store(one), self._writes(keys, rows, store)) for one, keys, rows in changes]

@@ -4,40 +4,34 @@
 sequence. In a durable database, `keep` logs the prepared state so that it survives a restart. `finish` applies the
 outcome (R11, atomic exchange). All three run in steps, and release the commit lock after each.
 
-A large exchange logs its rows in "staged" records, which count only if a "shipped" record follows. One "installed"
-record commits it. That record is written before the first row is installed, so a failed write changes nothing.
-
 `Exchange` implements the cluster's ``ExchangeStore`` structurally, without importing it.
 """
 
-from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping, Sequence
 from contextlib import closing, nullcontext, suppress
-from dataclasses import replace
 from functools import partial
-from itertools import chain, groupby, starmap
+from itertools import groupby
 from operator import attrgetter
-from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
+from typing import TYPE_CHECKING, Final, TypeVar, cast
 
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.disk.spilled_map import SpilledMap
-from exdbsql.engine.log.redo import shipped_record, staged_record, take_in
-from exdbsql.engine.mvcc.conflict_log import ConflictLog
+from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
+from exdbsql.engine.mvcc.version_vectors import Dots, node_of
 from exdbsql.engine.replication import shipments, tombstones
 from exdbsql.engine.replication.clearances import Clearances
 from exdbsql.engine.replication.eviction import Counts, Eviction, LockFreeRows, Receipts
-from exdbsql.engine.replication.exchange_checks import check_constraints, reserve_replaced
+from exdbsql.engine.replication.exchange_checks import check_constraints
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
+from exdbsql.engine.replication.exchange_log import ExchangeLog
 from exdbsql.engine.replication.filter_cache import FilterCache
-from exdbsql.engine.replication.installation import Installation
+from exdbsql.engine.replication.installation import Installation, overflowing_tables
 from exdbsql.engine.replication.missed_changes import report_missed
-from exdbsql.engine.replication.pieces import cost_of
-from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange, piece_from_wire
+from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.replication.row_merge import RowMerge, altered_table
-from exdbsql.engine.replication.spilled_changes import Piece
-from exdbsql.engine.txn.commits import release, reserve
+from exdbsql.engine.txn.commits import release
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.base.shipment import Condition, Inventory, Phase, Progress, RowFilter, TableShipment
@@ -63,24 +57,21 @@ class Exchange:
     """The DISTRIBUTED tables of one node. One thread at a time runs steps; any thread may call the other methods.
 
     Attributes:
-        staged: during recovery, the logged pieces of each operation that has no "shipped" record yet.
-        has_logged_pieces: whether this log has had records of a large exchange since it was opened.
+        log: writes and replays the records of prepared exchanges.
         pause: lets the caller's thread or fiber wait briefly, while another one runs steps.
         compile_filter: compiles the text of a row filter for a table, under the commit lock.
         lock_free_rows: locks those of some rows that no session has locked. The session layer sets it.
     """
 
     def __init__(self, database: "EngineState") -> None:
-        self.staged: dict[str, PreparedExchange] = {}
         self.pause: Callable[[], None] = lambda: None
         self.compile_filter: Callable[[TableStore, str], RowFilter] = FilterCache(database).compile
         self.lock_free_rows: LockFreeRows = lambda space, keys: nullcontext(keys)
-        self.has_logged_pieces = False
         self._database = database
         self._pending: dict[str, PreparedExchange] = {}
+        self.log = ExchangeLog(database, self._pending, self._drop)
         self._installation: Installation | None = None
         self._garbage: list[Garbage] = []
-        self._checkpoints = 0
         self._clearances: dict[int, Clearances] = {}
 
     def distributed_tables(self) -> dict[str, int]:
@@ -172,7 +163,7 @@ class Exchange:
             pending = self._pending[operation] = PreparedExchange(source=shipped[0][0] if shipped else -1)
         try:
             taken = yield from self._locked(self._validate(pending, shipped, keep), partial(_check_tables, pending))
-            for store in self._overflowing(pending):
+            for store in overflowing_tables(self._database, pending):
                 yield from self._database.placement.move_steps(store)
         except Exception as error:
             if isinstance(error, IntegrityError):
@@ -180,11 +171,6 @@ class Exchange:
             yield from self._abort(operation, pending)
             raise
         return taken
-
-    def _overflowing(self, pending: PreparedExchange) -> list[TableStore]:
-        """The tables in memory that have no room for their incoming rows."""
-        stores = [one.store for one in pending.live() if one.spilled and not one.store.is_on_disk]
-        return [store for store in stores if self._database.placement.allows_disk(store.definition)]
 
     def _validate(self, pending: PreparedExchange, shipped: Shipped, keep: str | None) -> Steps[list[dict[str, int]]]:
         conflicts = Conflicts(node_of(self._database.origin))
@@ -266,17 +252,17 @@ class Exchange:
         if not pending.is_large:
             self._publish(pending)
             self._review_indexes(pending)
-            self._write_end(operation, pending)
+            self.log.write_end(operation, pending)
             self._drop(operation)
             return None
         if not pending.is_kept:
-            yield from self._log(operation, pending)
-        for store in self._overflowing(pending):  # after a restart, or after DDL has interrupted the move
+            yield from self.log.write_prepared(operation, pending)
+        for store in overflowing_tables(
+            self._database, pending
+        ):  # after a restart, or after DDL has interrupted the move
             database.placement.move_now(store)
         first_dots = {one.store.definition.id: one.next_dot(database.origin) for one in pending.live()}
-        if database.redo is not None:
-            self.has_logged_pieces = True
-            database.redo.installed(operation, first_dots)
+        self.log.write_commit(operation, first_dots)
         pending.is_kept = False
         self._installation = Installation(database, pending, first_dots)
         return self._installation
@@ -315,7 +301,7 @@ class Exchange:
     def _abort(self, operation: str, pending: PreparedExchange) -> Steps[None]:
         with self._database.commit_lock:
             with suppress(OperationalError):  # the next incarnation asks for the outcome once more, and drops it
-                self._write_end(operation, pending)
+                self.log.write_end(operation, pending)
             pending.is_kept = False
         yield from self._release(pending)
         for one in list(pending.incoming.values()):
@@ -330,11 +316,6 @@ class Exchange:
                 if not cost:
                     pending.reserved_in.pop()
             yield cost
-
-    def _write_end(self, operation: str, pending: PreparedExchange) -> None:
-        redo = self._database.redo
-        if pending.is_kept and redo is not None:
-            redo.settled(operation)
 
     def _publish(self, pending: PreparedExchange) -> None:
         database = self._database
@@ -354,31 +335,7 @@ class Exchange:
             OperationalError: 53100, 58030: the disk write fails.
         """
         pending = self._pending.get(operation)
-        return pending is not None and (yield from self._locked(self._log(operation, pending)))
-
-    def _log(self, operation: str, pending: PreparedExchange) -> Steps[bool]:
-        while (redo := self._database.redo) is not None:
-            begun = self._log_state(pending)
-            pending.progress = Progress(Phase.LOGGING, 0, pending.rows)
-            staged = [one.staged_pieces() for one in pending.live() if pending.is_large]
-            for number, piece in enumerate(chain(*staged)):
-                self.has_logged_pieces = True
-                redo.staged(operation, number, piece)
-                pending.advance(len(piece[2]))
-                yield cost_of(piece[2])
-                if self._log_state(pending) != begun:
-                    break
-            else:
-                if any(one.store.is_on_disk for one in pending.live()):  # the installation must not fail
-                    self._database.disk.require_room(pending.cost * BYTES_PER_ROW)
-                redo.shipped(operation, pending.source, pending.to_wire(with_rows=not pending.is_large))
-                pending.is_kept = True
-                return True
-        return False
-
-    def _log_state(self, pending: PreparedExchange) -> object:
-        """Logging starts over if this changes: a checkpoint drops the earlier pieces, and DDL outdates them."""
-        return self._database.redo, self._checkpoints, [one.store for one in pending.live()]
+        return pending is not None and (yield from self._locked(self.log.write_prepared(operation, pending)))
 
     @property
     def delays_checkpoint(self) -> bool:
@@ -402,67 +359,6 @@ class Exchange:
         """Drop logged exchanges that will get no outcome or no longer match the database."""
         for operation in self.kept():
             run_steps(self.finish(operation, False))
-
-    def kept_records(self) -> Iterator[bytes]:
-        """Capture the logged exchanges for a checkpoint, under the commit lock. The records may be read later."""
-        self._checkpoints += 1
-        position = self._database.head[1]
-        allows_pieces = self._database.sends_keys or not self._database.in_cluster  # feature level 3
-        records: list[Iterable[bytes]] = []
-        for name, pending in self._pending.items():
-            if pending.is_kept:
-                is_staged = allows_pieces and pending.disk is not None
-                tables = [replace(one, rows=dict(one.rows), dots=dict(one.dots)) for one in pending.live() if is_staged]
-                staged = chain(*map(Incoming.staged_pieces, tables))
-                records.append(starmap(partial(staged_record, position, name), enumerate(staged)))
-                wire = pending.to_wire(with_rows=not is_staged)
-                records.append([shipped_record(position, name, pending.source, wire)])
-        return chain(*records)
-
-    def prepare_again(self, operation: str, source: int, tables: Sequence[Any]) -> None:
-        """Restore an exchange that `keep` logged before a restart."""
-        database = self._database
-        with database.commit_lock:
-            self._drop(operation)
-            pending = self.staged.pop(operation, None) or PreparedExchange()
-            pending.source, pending.is_kept = source, True
-            for table_id, keys, rows, dots, gained, floor, _, *conflicts in tables:
-                incoming = self._restore(pending, table_id, piece_from_wire(keys, rows, dots))
-                incoming.gained, incoming.floor = Knowledge.from_wire(gained), dict(floor)
-                incoming.conflicts = ConflictLog(*conflicts)
-            for one in pending.live():
-                for store in (one.store, *(link.parent for link in database.links.outgoing.get(one.store, ()))):
-                    pending.reservations_in(store)
-                for piece in one.pieces():
-                    reserve([(one.store, piece.writes())], pending, database.links)
-            run_steps(reserve_replaced(pending, database.links))
-            self._pending[operation] = pending
-
-    def stage_again(self, operation: str, number: int, piece: Sequence[Any]) -> None:
-        """Replay a "staged" record."""
-        self.has_logged_pieces = True
-        if number == 0 or operation not in self.staged:
-            self.staged[operation] = PreparedExchange()
-        self._restore(self.staged[operation], piece[0], Piece(*piece[1:]))
-
-    def _restore(self, pending: PreparedExchange, table_id: int, piece: Piece) -> Incoming:
-        incoming = pending.incoming_for(self._database.tables_by_id[table_id])
-        incoming.add(piece)
-        incoming.settled += piece.dots.count(SETTLED_HERE)
-        pending.note_size(incoming, len(piece.rows), cost_of(piece.rows))
-        if pending.should_spill(incoming, self._database.placement):
-            run_steps(pending.spill(incoming, self._database.disk))
-        return incoming
-
-    def install_again(self, operation: str, first_dots: Mapping[int, Dot]) -> None:
-        """Replay an "installed" record."""
-        self.has_logged_pieces = True
-        with self._database.commit_lock:
-            for store in self._overflowing(self._pending[operation]):
-                self._database.placement.move_now(store)
-            Installation(self._database, self._pending[operation], first_dots).complete()
-            self._drop(operation)
-        self._database.prune()
 
     # Eviction and tombstones
 

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.garbage import Garbage
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.pieces import cost_of, pieces
@@ -154,6 +155,12 @@ class Installation:
         database.installing, database.hurry_installation = frozenset(), lambda: None
         self.is_done = True
         self._reader.end()
+
+
+def overflowing_tables(database: "EngineState", pending: PreparedExchange) -> list[TableStore]:
+    """The tables in memory that have no room for their incoming rows."""
+    stores = [one.store for one in pending.live() if one.spilled and not one.store.is_on_disk]
+    return [store for store in stores if database.placement.allows_disk(store.definition)]
 
 
 def _assign_dots(one: Incoming, keys: Sequence[Key], dots: Sequence[Any], new_dots: Iterator[Dot]) -> None:

@@ -82,4 +82,4 @@ def pending_records(engine: Engine, under_way: Iterable[tuple[bytes, PreparedCom
         commits += [part_records(position, number, writes) for number, writes in spilled.items()]
         changes = changes_to_wire(prepared.kept_changes, in_parts=bool(spilled))
         commits.append([prepared_record(position, token, prepared, changes)])
-    return chain(*commits, engine.exchange.kept_records())
+    return chain(*commits, engine.exchange.log.kept_records())

@@ -208,7 +208,7 @@ class NodeStorage:
             )
         self.play_before(1 << 63)
         self._recovery.progress.finish()
-        self.engine.exchange.staged.clear()
+        self.engine.exchange.log.staged.clear()
         mismatch = schema_mismatch(self._schema, self.engine.dictionary, self._given_schema, self._log.folder)
         if mismatch is not None:
             if detached or not (self.has_log or self.is_alone):
@@ -402,7 +402,7 @@ class NodeStorage:
 
     def end(self, checkpoint: Callable[[], Checkpoint | None]) -> None:
         """Write a checkpoint, if the next start would repeat a large exchange or much work on disk."""
-        is_due = self.engine.exchange.has_logged_pieces or self._checkpoints.is_due_at_close()
+        is_due = self.engine.exchange.log.has_logged_pieces or self._checkpoints.is_due_at_close()
         if is_due and not (self.is_alone or self._is_replaced):
             made = checkpoint()
             try:

@@ -84,7 +84,7 @@ def lifetime(disk, root):
         other.execute("INSERT INTO x SELECT generate_series(1, 7)")
         other.scatter(nodes=[0])
         disk.promise(own={OWN_ROW, *SCATTERED})
-        assert cluster.databases[0].engine.exchange.has_logged_pieces
+        assert cluster.databases[0].engine.exchange.log.has_logged_pieces
         cluster.crash(0)
         for number in range(12):
             other.execute("INSERT INTO later VALUES (?)", [number])

@@ -136,7 +136,7 @@ class World:
 def begin_next_life(db: Database) -> None:
     """What is prepared goes to the disk and comes back."""
     db.exchange._pending["op"].is_kept = True
-    (record,) = db.exchange.kept_records()
+    (record,) = db.exchange.log.kept_records()
     Replay(db).play(read(record))
     assert db.exchange.kept().keys() == {"op"}
 

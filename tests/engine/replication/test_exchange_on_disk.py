@@ -180,7 +180,7 @@ def test_spilled_rows_survive_ddl_and_the_records_of_a_checkpoint(start):
     run_steps(target.exchange.keep("op"))
     for node in (source, target):
         node.run("ALTER TABLE t ADD COLUMN more int DEFAULT 7")
-    records = list(map(redo.read, target.exchange.kept_records()))
+    records = list(map(redo.read, target.exchange.log.kept_records()))
     assert [record[0] for record in records] == ["staged"] * 10 + ["shipped"]
     Replay(target.engine).play_all(records)
     assert target.store.reserved.key_taken(100, None) and not target.store.reserved.keys

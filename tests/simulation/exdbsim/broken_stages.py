@@ -10,7 +10,7 @@ from exdbsql.engine.mvcc.disk.dots import DotsMove
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.replication import installation
-from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.replication.exchange_log import ExchangeLog
 from exdbsql.engine.replication.installation import Installation
 from exdbsql.engine.replication.row_merge import RowMerge
 from exdbsql.engine.txn.reads import Reads
@@ -41,7 +41,7 @@ BUGS = {
     "tasks-are-not-cancelled": lambda: patch.object(Tasks, "cancel", _nothing),
     "pieces-are-not-logged": lambda: patch.object(Redo, "staged", _nothing),
     "commit-is-not-logged": lambda: patch.object(Redo, "installed", _nothing),
-    "logging-ignores-checkpoints": lambda: patch.object(Exchange, "_log_state", _nothing),
+    "logging-ignores-checkpoints": lambda: patch.object(ExchangeLog, "_log_state", _nothing),
     "table-is-not-closed": lambda: patch.object(EngineState, "is_closed_to", _nothing),
     "no-generation": lambda: patch.object(DiskStore, "begin_bulk", _nothing),
     "dots-stay-behind": lambda: patch.object(DotsMove, "step", _nothing),

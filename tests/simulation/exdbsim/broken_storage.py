@@ -8,7 +8,7 @@ from unittest.mock import patch
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import Redo
-from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.replication.exchange_log import ExchangeLog
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
 from exdbsql.replication.node_local_writes import LocalWriteTokens
@@ -34,7 +34,7 @@ def prepared_is_left_alone() -> AbstractContextManager[object]:
 
 def prepared_is_not_in_checkpoints() -> AbstractContextManager[object]:
     """A checkpoint takes the place of the record that had it."""
-    return patch.object(Exchange, "kept_records", lambda self: [])
+    return patch.object(ExchangeLog, "kept_records", lambda self: [])
 
 
 def end_is_not_written() -> AbstractContextManager[object]:

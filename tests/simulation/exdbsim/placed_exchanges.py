@@ -11,7 +11,7 @@ from exdbsql.engine.mvcc.disk import dot_space, moves
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.replication import installation
-from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.replication.exchange_log import ExchangeLog
 from exdbsql.engine.replication.prepared_exchange import PreparedExchange
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.schema.model.table import TableKind
@@ -59,7 +59,7 @@ class PlacedDurableExchanges(PlacedExchanges, DurableExchanges):
     """The same with real data directories. With odd seeds, checkpoints take the forms of feature level 3."""
 
     def run(self):
-        kept_records = Exchange.kept_records
+        kept_records = ExchangeLog.kept_records
 
         def in_either_form(exchange):
             with patch.object(exchange._database, "sends_keys", self.seed % 2 == 1):
@@ -67,6 +67,6 @@ class PlacedDurableExchanges(PlacedExchanges, DurableExchanges):
 
         with (
             patch.object(NodeStorage, "_saves_disk", lambda _: self.seed % 2 == 1),
-            patch.object(Exchange, "kept_records", in_either_form),
+            patch.object(ExchangeLog, "kept_records", in_either_form),
         ):
             super().run()

@@ -61,7 +61,7 @@ class Node:
 
     def checkpoint(self):
         with self.engine.commit_lock:
-            kept, chunks = self.engine.exchange.kept_records(), image.image(self.engine)
+            kept, chunks = self.engine.exchange.log.kept_records(), image.image(self.engine)
         self.log[:], self.chunks = kept, list(chunks)
 
     def restart(self):
