@@ -179,7 +179,7 @@ def test_nobody_sees_the_definitions_without_their_rows(
     old = target.begin()
     publish, seen = target.publish, []
 
-    def spied(changes: Any, position: int, dots: Any = None) -> None:
+    def spied(changes: Any, position: int, dots: Any = None, **options: Any) -> None:
         assert target.in_force is None
         meanwhile = target.begin()
         for name, store in target.tables.items():
@@ -188,7 +188,7 @@ def test_nobody_sees_the_definitions_without_their_rows(
                 seen.append((name, sorted(meanwhile.rows(store))))
             except ConflictError:
                 seen.append((name, "altered"))
-        publish(changes, position, dots)
+        publish(changes, position, dots, **options)
         for name in target.tables:
             with pytest.raises(ConflictError, match="altered"):
                 meanwhile.check_tables([name])
