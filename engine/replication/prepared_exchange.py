@@ -52,6 +52,7 @@ class Incoming:
         needs_timestamps: whether those dots become timestamps (resolution.py). A restart may forget it.
         conflicts: the losing rows.
         evicted_unheard: see missed_changes.py. A restart forgets it.
+        repeated: see due_changes.py. A restart forgets it, so these changes come once more.
         size: the estimated bytes that the shipped rows take in memory.
     """
 
@@ -66,6 +67,7 @@ class Incoming:
     needs_timestamps: bool = False
     conflicts: ConflictLog = field(default_factory=ConflictLog)
     evicted_unheard: DotSet = NO_DOTS
+    repeated: dict[str, DotSet] = field(default_factory=dict)
 
     @property
     def writes(self) -> Mapping[Key, Row | None]:
@@ -136,7 +138,7 @@ class Incoming:
     def final_knowledge(self) -> Knowledge:
         """The table's knowledge after the commit. Ask before `Dots.record`, which counts lower dots as received."""
         assert self.store.distributed is not None
-        return self.store.distributed.knowledge | self.gained
+        return self.store.distributed.knowledge.without_due(self.repeated) | self.gained
 
     def next_dot(self, origin: int) -> Dot:
         """The least new dot of `origin`. It does not read the clock, because a resolution is no newer change."""

@@ -7,6 +7,7 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 3. If T's version supersedes the incoming one, T keeps its row.
 4. Otherwise the changes are concurrent. The operation aborts unless resolution.py chooses a winner. A new dot for the
    winner is numbered at the commit. T's row also needs one if S might never be sent it again.
+   Under "newest", S asks for it instead (due_changes.py).
 5. T's knowledge gains the dots that S holds, under the shipment's row filter if it has one.
 6. Under a filter, a tombstone or an excluded row affects only a row of T that passes the filter. An excluded row that
    supersedes it removes it without a tombstone.
@@ -25,7 +26,7 @@ from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.replication import shipments
+from exdbsql.engine.replication import due_changes, shipments
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.missed_changes import evicted_unheard
@@ -35,6 +36,7 @@ from exdbsql.engine.replication.resolution import KEEP_SOURCE, Resolver, Version
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
 from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.hybrid_clock import is_timestamp
 from exdbsql.schema.base.knowledge import NO_KNOWLEDGE, Knowledge, merged
 from exdbsql.schema.base.shipment import (
     EXCLUDED,
@@ -85,6 +87,7 @@ class RowMerge:
         self._source = source
         self._keep = keep
         self._resolver = Resolver(incoming.store.definition, keep)
+        self._newest_wins = incoming.store.definition.on_conflict == NEWEST_WINS
         self._has_level_3 = database.sends_keys or not database.in_cluster
         self._conflicts = conflicts
         self._compile = partial(exchanges.compile_filter, incoming.store)
@@ -130,6 +133,7 @@ class RowMerge:
         if self._filter is None and self._theirs.knowledge.evicted:
             unheard = evicted_unheard(self._source, self._theirs.knowledge, self._dots.knowledge)
             self._incoming.evicted_unheard |= unheard
+        due_changes.note_repeated(self._incoming, self._filter, self._theirs.knowledge)
 
     def _check_overlap(self) -> None:
         """A filter reserves no key for an excluded row, so no other exchange may bring an earlier version meanwhile."""
@@ -178,6 +182,8 @@ class RowMerge:
         ours, left, contested = self._ours(), {}, []
         for change, mine in zip(rowless, self._own_dots([change[0] for change in rowless]), strict=True):
             key, dot = change[0], change[2:]
+            if self._newest_wins and self._store.reserved.key_taken(key, self._pending):
+                contested.append(dot)  # another exchange may be bringing an older version
             if mine is None or not ours.matches(text, row := self._own_row(key)):
                 continue
             if change[1] is not EXCLUDED:
@@ -187,11 +193,11 @@ class RowMerge:
             elif self._keep == KEEP_SOURCE and mine != SETTLED_HERE and not ours.supersedes(mine, row, dot, None):
                 self._log_conflict(Version(row, mine), Version(None, dot))
                 left[key] = mine
-            elif self._store.definition.on_conflict == NEWEST_WINS and dot[1] >= mine[1]:
+            elif self._newest_wins and dot[1] >= mine[1]:
                 contested.append(dot)  # it will win without a new dot, so it has to come again
         self._remove(left)
         if contested:
-            self._incoming.gained = self._incoming.gained.without(text, DotSet.of(contested))
+            self._incoming.gained |= Knowledge(due={text: DotSet.of(contested)})
         return remaining
 
     def _spill_if_large(self) -> Steps[None]:
@@ -227,6 +233,11 @@ class RowMerge:
             _check_dots(min(*origins, *counters))
             keys = self._merge_each(changes, ours)
         self._reserve(keys)
+        if keys and self._newest_wins:
+            others = [other for other in self._exchanges.incoming_to(store) if other is not incoming]
+            if others or ours.knowledge.is_partial:
+                seen = self._theirs.knowledge.received
+                due_changes.request_newer(incoming, others, self._filter, ours.knowledge, seen, min(counters))
         cost = cost_of(rows)
         self._pending.note_size(incoming, len(rows), cost)
         return cost
@@ -259,10 +270,12 @@ class RowMerge:
             own_row = self._own_row(key) if mine and needs_rows else None
             if mine is None and ours.has_seen(dot, row):
                 absent.append(dot)
-            elif mine is None or theirs.supersedes(dot, row, mine, own_row):
+            elif mine is None or (theirs.supersedes(dot, row, mine, own_row) and not self._is_later(mine, dot)):
                 taken.append((key, row, dot))
                 self._count += 1
-            elif dot in ours.knowledge.received or ours.supersedes(mine, own_row, dot, row):
+            elif not self._is_later(dot, mine) and (
+                dot in ours.knowledge.received or ours.supersedes(mine, own_row, dot, row)
+            ):
                 continue
             elif not self._settle(key, Version(row, dot), mine, taken):
                 self._conflicts.add(self._store, key, self._source, mine, dot)
@@ -286,7 +299,8 @@ class RowMerge:
         else:
             self._log_conflict(loser, winner)
             self._count += winner is theirs
-        if not keeps_dot or mine == SETTLED_HERE or (winner is not theirs and self._theirs.may_skip(mine)):
+        is_missed = winner is not theirs and not self._newest_wins and self._theirs.may_skip(mine)
+        if not keeps_dot or mine == SETTLED_HERE or is_missed:
             if theirs.row is None and winner.row is not None:  # the size of the shipment does not tell of this row
                 incoming.size += cost_of([winner.row]) * BYTES_PER_ROW
             incoming.settled += mine != SETTLED_HERE
@@ -294,6 +308,10 @@ class RowMerge:
         elif winner is theirs:
             taken.append((key, *theirs))
         return True
+
+    def _is_later(self, dot: Dot, other: Dot) -> bool:
+        """Whether time proves that `other` does not supersede `dot`, whatever a partial replica has heard of."""
+        return self._newest_wins and SETTLED_HERE not in (dot, other) and is_timestamp(dot[1]) and dot[1] >= other[1]
 
     def _own_version(self, key: Key, dot: Dot) -> Version:
         """The winner against an earlier source has no dot yet. It competes with its former one, or as a new change."""

@@ -2,6 +2,7 @@
 
 If the target may have missed tombstones that the source has removed, the first change is ``(None, floor, -1, 0)``.
 Such a shipment is complete: a missing row that the source holds the dot of was deleted, or has left the filter.
+The `due` dots in a shipment's knowledge are the target's, at the time of its request.
 """
 
 from collections.abc import Iterator, Sequence
@@ -93,8 +94,8 @@ def select(
 ) -> Selection:
     """Capture the changes that `target` lacks under the row filter `text`. The caller holds the commit lock."""
     own, (bound, gaps) = dots.knowledge, target.with_bookmark(dots.epoch).bound_and_gaps(text)
-    if own.bookmarks:
-        own = replace(own, bookmarks={})
+    if own.bookmarks or own.due or target.due:
+        own = replace(own, bookmarks={}, due=target.due)
     may_miss_deletes = bool(dots.floor) and (target.is_partial or not covers_all(target.bound, dots.floor))
     misses_deletes = may_miss_deletes and not (DotSet.up_to(dots.floor) & own.held) <= target.under(text)
     # A new target gets all rows anyway. Otherwise, the absence of a row proves nothing after an eviction.

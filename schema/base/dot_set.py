@@ -66,6 +66,10 @@ class DotSet:
         """Return a subset with at most `count` ranges for each origin: the first one and the last ones."""
         return DotSet({origin: edges[:2] + edges[2:][2 - 2 * count :] for origin, edges in self.edges.items()})
 
+    def widened(self, count: int) -> "DotSet":
+        """Return a superset with at most `count` ranges for each origin. The first ones are joined."""
+        return DotSet({origin: edges[:1] + edges[1:][1 - 2 * count :] for origin, edges in self.edges.items()})
+
     def _combine(self, other: "DotSet", includes: Callable[[bool, bool], bool]) -> "DotSet":
         """Visit only the origins in which the sets differ. An old table has thousands of others."""
         left, right = self.edges, other.edges

@@ -9,7 +9,8 @@ Knowledge may understate. The cost is a row that travels again, or a conflict th
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, reduce
+from operator import sub
 from typing import Any, Final, NamedTuple
 
 import msgpack
@@ -60,6 +61,7 @@ class Knowledge(Mapping[int, int]):
         filtered: by the text of a row filter, the dots that it has received if their rows match. The last used is last.
         evicted: a received row that this vector covers may be absent although nobody has deleted it.
         bookmarks: by the ID of the sender. A shipment has only the one that its receiver is to keep.
+        due: by the text of a row filter or "", the dots that must come again (engine/replication/due_changes.py).
     """
 
     bound: Mapping[int, int] = field(default_factory=dict)
@@ -67,6 +69,7 @@ class Knowledge(Mapping[int, int]):
     filtered: Mapping[str, DotSet] = field(default_factory=dict)
     evicted: Mapping[int, int] = field(default_factory=dict)
     bookmarks: Mapping[int, Bookmark] = field(default_factory=dict)
+    due: Mapping[str, DotSet] = field(default_factory=dict)
 
     @staticmethod
     def of(vector: Mapping[int, int]) -> "Knowledge":
@@ -87,12 +90,12 @@ class Knowledge(Mapping[int, int]):
         return isinstance(other, Mapping) and self._fields() == Knowledge.of(other)._fields()
 
     def _fields(self) -> tuple[object, ...]:
-        return self.bound, self.gaps, self.filtered, self.evicted, self.bookmarks
+        return self.bound, self.gaps, self.filtered, self.evicted, self.bookmarks, self.due
 
     @property
     def is_partial(self) -> bool:
         """Whether a version vector cannot express it."""
-        return bool(self.gaps.edges or self.filtered or self.evicted)
+        return bool(self.gaps.edges or self.filtered or self.evicted or self.due)
 
     @property
     def is_fragmented(self) -> bool:
@@ -125,7 +128,9 @@ class Knowledge(Mapping[int, int]):
 
     def under(self, row_filter: str | None) -> DotSet:
         """Return the dots that a shipment with this filter can omit."""
-        return self.received if row_filter is None else self.received | self.filtered.get(row_filter, DotSet())
+        if row_filter is None:
+            return reduce(sub, self.due.values(), self.received)
+        return (self.received | self.filtered.get(row_filter, DotSet())) - self.due.get(row_filter, DotSet())
 
     def with_bookmark(self, epoch: bytes) -> "Knowledge":
         """Return the knowledge that holds for the stored rows and tombstones of the node with this epoch."""
@@ -151,42 +156,40 @@ class Knowledge(Mapping[int, int]):
             return Knowledge(self.bound, everything - dots, bookmarks=self.bookmarks)
         return Knowledge(self.bound, everything, {row_filter: dots})
 
-    def without(self, row_filter: str, dots: DotSet) -> "Knowledge":
-        """Return the knowledge in which this filter has not brought these dots."""
-        return replace(self, filtered={**self.filtered, row_filter: self.filtered.get(row_filter, DotSet()) - dots})
+    def without_due(self, repeated: Mapping[str, DotSet]) -> "Knowledge":
+        """Return the knowledge after some filters have brought these dots again."""
+        due = {text: left for text, dots in self.due.items() if (left := dots - repeated.get(text, DotSet()))}
+        return replace(self, due=due) if repeated else self
 
     def __or__(self, other: "Knowledge") -> "Knowledge":
         bound, evicted = merged(self.bound, other.bound), merged(self.evicted, other.evicted)
-        if not (self.gaps or other.gaps):
+        if not (self.gaps or other.gaps or self.due or other.due):
             return Knowledge(bound, evicted=evicted)
         received = (self.received | other.received).limited(MAX_RANGES)
-        filtered = dict(self.filtered)
-        for text, dots in other.filtered.items():
-            filtered[text] = (filtered.pop(text, DotSet()) | dots).limited(MAX_RANGES)
-        needed = {text: dots for text, dots in filtered.items() if not dots <= received}
-        while len(needed) > MAX_FILTERS:
-            del needed[_least_useful(needed)]
+        filtered = {text: dots.limited(MAX_RANGES) for text, dots in _united(self.filtered, other.filtered, received)}
+        held = received - DotSet.up_to(evicted)
+        due = {text: dots.widened(MAX_RANGES) for text, dots in _united(self.due, other.due, held)}
         gaps = DotSet.up_to(bound) - received
-        return Knowledge(bound, gaps, needed, evicted, {**self.bookmarks, **other.bookmarks} if gaps else {})
+        return Knowledge(bound, gaps, filtered, evicted, {**self.bookmarks, **other.bookmarks} if gaps else {}, due)
 
     def to_wire(self) -> Any:
         """Encode a version vector as a list of pairs, and partial knowledge as bytes."""
         bound = list(self.bound.items())
         if not self.is_partial:
             return bound
-        filtered = [(text, list(dots.edges.items())) for text, dots in self.filtered.items()]
+        filtered, due = _sets_to_wire(self.filtered), _sets_to_wire(self.due)
         bookmarks = [(node, epoch, list(vector.items())) for node, (epoch, vector) in self.bookmarks.items()]
-        return msgpack.packb([bound, list(self.gaps.edges.items()), filtered, list(self.evicted.items()), *bookmarks])
+        gaps, evicted = list(self.gaps.edges.items()), list(self.evicted.items())
+        return msgpack.packb([bound, gaps, filtered, evicted, due, *bookmarks])
 
     @staticmethod
     def from_wire(wire: Any) -> "Knowledge":
         """Decode the result of `to_wire`. Raises ValueError or TypeError if it is malformed."""
         if not isinstance(wire, bytes):
             return Knowledge(_vector(wire))
-        bound, gaps, filtered, evicted, *marks = msgpack.unpackb(wire)
-        sets = {str(text): _dot_set(edges) for text, edges in filtered}
+        bound, gaps, filtered, evicted, due, *marks = msgpack.unpackb(wire)
         bookmarks = {int(node): Bookmark(epoch, _vector(vector)) for node, epoch, vector in marks}
-        return Knowledge(_vector(bound), _dot_set(gaps), sets, _vector(evicted), bookmarks)
+        return Knowledge(_vector(bound), _dot_set(gaps), _sets(filtered), _vector(evicted), bookmarks, _sets(due))
 
 
 def _least_useful(filters: Iterable[str]) -> str:
@@ -198,6 +201,25 @@ def _least_useful(filters: Iterable[str]) -> str:
 
 
 NO_KNOWLEDGE: Final = Knowledge()
+
+
+def _united(sets: Mapping[str, DotSet], others: Mapping[str, DotSet], covered: DotSet) -> list[tuple[str, DotSet]]:
+    """Unite the sets of each filter. Return the most useful ones that go beyond `covered`."""
+    united = dict(sets)
+    for text, dots in others.items():
+        united[text] = united.pop(text, DotSet()) | dots
+    needed = {text: dots for text, dots in united.items() if not dots <= covered}
+    while len(needed) > MAX_FILTERS:
+        del needed[_least_useful(needed)]
+    return list(needed.items())
+
+
+def _sets_to_wire(sets: Mapping[str, DotSet]) -> list[Any]:
+    return [(text, list(dots.edges.items())) for text, dots in sets.items()]
+
+
+def _sets(pairs: Any) -> dict[str, DotSet]:
+    return {str(text): _dot_set(edges) for text, edges in pairs}
 
 
 def _vector(pairs: Any) -> dict[int, int]:

@@ -18,7 +18,8 @@ def test_a_dot_set_is_a_set(left, right):
     assert {dot for dot in ALL if dot in a} == left
     assert [a | b, a & b, a - b] == list(map(DotSet.of, (left | right, left & right, left - right)))
     assert (a <= b) == b.includes_all(left) == (left <= right)
-    assert a.limited(2) <= a
+    assert a.limited(2) <= a <= a.widened(2)
+    assert all(len(edges) <= 4 for edges in a.widened(2).edges.values())
     assert a.limited(2).bound == a.bound
 
 
@@ -40,4 +41,4 @@ def test_filters_are_bounded_and_end_with_a_full_copy():
 @pytest.mark.parametrize("edges", [[], [1], [2, 1], [1, 1]])
 def test_malformed_ranges_are_refused(edges):
     with pytest.raises(ValueError, match="ascending pairs"):
-        Knowledge.from_wire(msgpack.packb([[], [[1, edges]], [], []]))
+        Knowledge.from_wire(msgpack.packb([[], [[1, edges]], [], [], []]))

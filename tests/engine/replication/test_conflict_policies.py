@@ -175,14 +175,14 @@ def test_keep_overrides_the_policy_and_is_no_newer_change(start):
     assert a.rows("SELECT v, rule FROM t, exdb_conflicts") == [(3, "keep target"), (3, "newest")]
 
 
-def test_a_winner_travels_again_if_a_filter_has_passed_over_it(start):
+def test_a_winner_keeps_its_time_if_a_filter_has_passed_over_it(start):
     site, hub = start("newest", 1, 2)
     dots = hub.engine.tables["t"].distributed
     former = dots.get(1)
     site.engine.tables["t"].distributed.knowledge |= dots.knowledge.passed_on("v = 1")
     hub.exchange.compile_filter = lambda *_: RowFilter(lambda row: row[1] == 1)
     hub.pull(site)
-    assert (hub.rows(), dots.get(1)) == ([(1, 2)], (1, former[1] + 1))
+    assert (hub.rows(), dots.get(1)) == ([(1, 2)], former)
 
 
 def test_a_losing_row_appears_at_the_commit_and_survives_a_restart(start, tmp_path):

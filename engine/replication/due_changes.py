@@ -1,0 +1,35 @@
+"""Asks for changes again, in a table where the newest change wins (R10 in docs/consensus.md).
+
+A node keeps nothing of a row that it has evicted or that a filter excludes. If it has or gets an older version of that
+row, it must hear of the newer one again. A new dot would achieve that, but it would also beat later changes.
+The node therefore marks the old dot as *due*, until a shipment has *repeated* it.
+"""
+
+from collections.abc import Sequence
+
+from exdbsql.engine.replication.prepared_exchange import Incoming
+from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.knowledge import Knowledge
+
+
+def note_repeated(incoming: Incoming, row_filter: str | None, shipped: Knowledge) -> None:
+    """A shipment repeats the dots that were due at its request, as far as its source knows them."""
+    for text, due in shipped.due.items():
+        if row_filter in (None, text):
+            incoming.repeated[text] = incoming.repeated.get(text, DotSet()) | (due & shipped.offered)
+
+
+def request_newer(
+    incoming: Incoming, others: Sequence[Incoming], row_filter: str | None, own: Knowledge, seen: DotSet, oldest: int
+) -> None:
+    """Mark the changes that may beat the rows just taken, whose least counter is `oldest`.
+
+    The changes that their source has `seen` cannot. `others` are the other pending exchanges of the table.
+    """
+    forgotten = [(row_filter or "", own.received), *own.filtered.items()]
+    forgotten += [item for other in others for item in other.gained.filtered.items()]
+    for text, dots in forgotten:
+        if due := dots - own.held - seen - DotSet.up_to(dict.fromkeys(dots.edges, oldest - 1)):
+            incoming.gained |= Knowledge(due={text: due})
+            for other in others:
+                other.repeated.pop(text, None)
