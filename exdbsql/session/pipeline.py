@@ -158,7 +158,10 @@ class Pipeline:
             else:
                 locks.lock_weakly(planned.table_locks)
         if self._in_cluster:
-            self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
+            if self._consistency.catches_up:
+                self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
+            elif self._consistency.lags and planned.writes_replicated and locks.queued_by is None:
+                self._consistency.before_replicated_write()
         is_behind = (
             transaction and transaction.snapshot != self._engine.head[0] and transaction.isolation == READ_COMMITTED
         )

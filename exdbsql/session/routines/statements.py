@@ -154,6 +154,8 @@ class NestedPlan:
             if follows:
                 if self._consistency.catches_up and not (self._only_inserts and locks.waits):
                     self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
+                elif self._consistency.lags and planned.writes_replicated and not self._only_inserts:
+                    self._consistency.before_replicated_write()
                 if txn.snapshot != self._engine.head[0]:
                     txn.refresh()
             if planned.dictionary is plans.catalog.dictionary:

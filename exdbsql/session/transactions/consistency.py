@@ -2,6 +2,7 @@
 
 read_consistency
 - ``local`` (default): a transaction reads this node's latest state, which may lag behind other nodes.
+  A site lags much longer. It catches up for a statement that locks replicated rows, which needs the hub anyway.
 - ``current``: before a statement resolves a name, the node applies all that any node has applied (R12). A read lease
   usually makes this a comparison. A node that is cut off continues with its own state.
 - ``linearizable``: the same without leases. A node that is cut off refuses a snapshot for replicated tables. A snapshot
@@ -39,7 +40,8 @@ class Consistency:
 
     Attributes:
         catches_up: statements wait until the node is current.
-        linearizable: they do not rely on a lease, and fail if the node is cut off.
+        lags: they do not, and the node is a site.
+        linearizable: statements do not rely on a lease, and fail if the node is cut off.
         is_ahead: the protocol has already caught up for the next statement, after that had arrived.
         everywhere: a commit waits for all active nodes.
         sync: a commit waits for the disk.
@@ -53,21 +55,24 @@ class Consistency:
         "catches_up",
         "everywhere",
         "is_ahead",
+        "lags",
         "linearizable",
         "sync",
     )
 
     def __init__(self, database: "SessionOwner", block: TransactionBlock, guard: ConcurrencyGuard) -> None:
         self._database, self._block, self._guard = database, block, guard
-        self.catches_up = self.linearizable = self.is_ahead = self.everywhere = False
+        self.catches_up = self.lags = self.linearizable = self.is_ahead = self.everywhere = False
         self._is_current = False
         """Whether the node has caught up for the running statement, which has not taken its snapshot yet."""
         self.sync = True
 
     def refresh(self, settings: Settings) -> None:
         """Apply changed settings."""
-        in_cluster = self._database.replication is not None
+        replication = self._database.replication
+        in_cluster = replication is not None
         self.catches_up = in_cluster and settings.get("read_consistency") != "local"
+        self.lags = not self.catches_up and replication is not None and replication.hub_only
         self.linearizable = in_cluster and settings.get("read_consistency") == "linearizable"
         self.everywhere = in_cluster and settings.get("synchronous_commit") == "all"
         self.sync = settings.get("synchronous_commit") != "off"
@@ -116,6 +121,13 @@ class Consistency:
             if error is not None:
                 raise error
         elif not (self._database.is_joining or replication.node.reads.is_current() or self._is_cut_off()):
+            self._wait()
+
+    def before_replicated_write(self) -> None:
+        """Catch up, so that a statement with waiting locks overlooks no committed row. Requires `lags`."""
+        block = self._block
+        takes_snapshot = block.transaction is None or block.modes.isolation == READ_COMMITTED
+        if block.modes.waits and takes_snapshot and not (self._database.is_joining or self._is_cut_off()):
             self._wait()
 
     def _is_cut_off(self) -> bool:

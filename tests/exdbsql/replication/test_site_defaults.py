@@ -119,6 +119,47 @@ def test_locking_writes_use_the_latest_replicated_row(cluster, service):
             con.execute("INSERT INTO stock VALUES (3, 1)")
 
 
+@pytest.mark.parametrize("autocommit", [False, True])
+def test_locking_writes_find_a_row_that_the_hub_has_just_inserted(cluster, service, autocommit):
+    hub = cluster.connect(HUB)
+    with connect(service, autocommit=autocommit) as con:
+        for key, sql in enumerate(
+            ["UPDATE stock SET n = 1 {}", "SELECT FROM stock {} FOR UPDATE", "DELETE FROM stock {}"]
+        ):
+            hub.execute("INSERT INTO stock VALUES (?, 0)", [key])
+            assert con.execute(sql.format("WHERE id = %s"), [key]).rowcount == 1, sql
+        hub.execute("INSERT INTO stock VALUES (9, 0)")
+        con.execute("DO $$ BEGIN DELETE FROM stock WHERE id = 9; ASSERT FOUND; END $$")
+
+
+def test_a_series_of_replicated_inserts_does_not_catch_up_for_each_row(cluster, service, monkeypatch):
+    requests = record_requests(cluster, monkeypatch)
+    with connect(service) as con:
+        con.execute("DO $$ BEGIN FOR n IN 1..100 LOOP INSERT INTO stock VALUES (n); END LOOP; END $$")
+    assert requests and not any(isinstance(one, ReadRequest) for one in requests)
+
+
+def test_copy_finds_a_parent_that_the_hub_has_just_inserted(cluster, service):
+    cluster.connect(SITE).execute("ALTER TABLE stock ADD FOREIGN KEY (n) REFERENCES stock")
+    with connect(service, autocommit=True) as con:
+        for parent in (1, 2):
+            cluster.connect(HUB).execute("INSERT INTO stock VALUES (?)", [parent])
+            with con.cursor().copy("COPY stock FROM STDIN") as copy:
+                copy.write_row((-parent, parent))
+        assert con.execute("SELECT count(*) FROM stock").fetchone() == (4,)
+
+
+def test_a_lock_shows_the_changes_of_its_last_holder(cluster, service):
+    hub = cluster.connect(HUB)
+    with connect(service) as con:
+        for count, lock in enumerate(["SELECT pg_advisory_xact_lock(1)", "LOCK stock"], 1):
+            for sql in ("BEGIN", lock, f"INSERT INTO stock VALUES ({count})", "COMMIT"):
+                hub.execute(sql)
+            con.execute(lock)
+            assert con.execute("SELECT count(*) FROM stock").fetchone() == (count,)
+            con.commit()
+
+
 def test_a_site_without_roles_asks_before_it_takes_a_name_for_the_superuser(cluster):
     assert [needs_refresh(cluster.databases[SITE], user) for user in ("ann", "exdb", None)] == [True, False, False]
 
