@@ -47,7 +47,8 @@ Shipped = Sequence[tuple[int, Iterable[TableShipment]]]
 
 _WHAT_HELPS: Final = {
     FOREIGN_KEY_VIOLATION: "Name all tables that refer to each other in one operation. If you did, one node deleted a row that another node references:"
-    " restore that row or delete the referencing rows, and retry.",
+    " restore that row or delete the referencing rows, and retry. A row filter must include the referenced rows."
+    " If the receiver has evicted one, UPDATE it on the sender to send it again.",
     UNIQUE_VIOLATION: "Two nodes have the same unique value in different rows. Change one of the rows and retry.",
 }
 """By SQLSTATE, in an exchange."""

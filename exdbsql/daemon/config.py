@@ -203,7 +203,7 @@ class _TablesSection(_ScheduleSection):
     @classmethod
     def _has_conditions(cls, value: object, info: ValidationInfo) -> object:
         for condition in value.values() if isinstance(value, dict) and value else [value]:
-            _check_condition(condition, has_node=cls is not EvictSection)
+            _check_condition(condition)
         tables = info.data.get("tables")
         if isinstance(value, dict) and tables and (others := value.keys() - set(tables)):
             raise ValueError(f"{min(others)!r} is not listed in tables")
@@ -223,15 +223,15 @@ class EvictSection(_TablesSection):
     nodes: list[Annotated[int, Field(ge=0)]]
 
 
-def _check_condition(condition: object, *, has_node: bool) -> None:
+def _check_condition(condition: object) -> None:
     """Check the syntax. The tables may not exist yet."""
     if not isinstance(condition, str) or not condition.strip():
         examples = '"site = 3", or one for each table such as { "shop.price" = "site = 3" }'
         raise ValueError(f"expected a condition such as {examples}, not {condition!r}")
     try:
-        with_parameters(parse_expression(condition), [0] * has_node)
+        with_parameters(parse_expression(condition), [0])
     except Error as error:
-        note = "; $1 is the ID of the receiving node" if has_node and {"{", "$"} & set(condition) else ""
+        note = "; $1 is the ID of the receiving or evicting node" if {"{", "$"} & set(condition) else ""
         raise ValueError(f"invalid condition {condition!r}: {error.message}{note}") from None
 
 

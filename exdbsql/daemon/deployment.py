@@ -217,6 +217,8 @@ def add_host(
         if schedules is None and not (folder / _SCHEDULES).exists():
             raise _invalid(f"{folder / _SCHEDULES} does not exist", "Give the site's schedules with --schedules.")
         shared[_SCHEDULES] = read_schedules(schedules or folder / _SCHEDULES, manifest.voters)
+    elif (folder / _SCHEDULES).exists():
+        shared[_SCHEDULES] = read_schedules(folder / _SCHEDULES, manifest.voters)
     files = _host_files(manifest, host, authority, shared, days)
     config = f"{host}/node.toml"
     if (folder / config).is_file() and _read(folder / config).partition("\n")[0] == files[config].partition("\n")[0]:
@@ -257,7 +259,9 @@ def _host_files(
 ) -> dict[str, str]:
     config = _config_text(manifest, host)
     if manifest.sites:
-        schedules = shared[_SCHEDULES] if host in manifest.sites else hub_schedules(manifest.voters)
+        schedules = shared.get(_SCHEDULES, "")
+        if host not in manifest.sites:
+            schedules = hub_schedules(manifest.voters, manifest.name, schedules)
         config += schedules and f"\n{schedules}"
     key = new_key()
     files = {"node.toml": config, "node.key": key, "node.crt": _issue(manifest, host, authority, key, days)}

@@ -45,7 +45,7 @@ class ExchangeSchedule(NodeSchedule):
     Args:
         name: identifies the schedule in the log, the status and the metrics.
         tables, nodes, on_conflict: as for `Connection.scatter`, but ``nodes=None`` includes offline members.
-        where: as there. In an exchange, ``$1`` is the ID of the receiving node.
+        where: as there. ``$1`` is the ID of the receiving or evicting node.
         database_name: the database of the tables, or None for the default one.
     """
 
@@ -167,16 +167,17 @@ class ExchangeSchedule(NodeSchedule):
     def _call(self, session: Session, tables: Sequence[str] | None, nodes: Nodes) -> int:
         calls = session.cluster
         if self._command == "evict":
-            return sum(calls.evict(tables or (), nodes, self._conditions(tables)).evicted.values())
+            conditions = self._conditions(tables, self._node.node_id)
+            return sum(calls.evict(tables or (), nodes, conditions).evicted.values())
         call, receiver = (calls.scatter, nodes[0]) if self._command == "scatter" else (calls.gather, self._node.node_id)
         return call(tables, nodes, self._on_conflict, self._conditions(tables, receiver)).total
 
-    def _conditions(self, usable: Sequence[str] | None, *parameters: int) -> Where:
+    def _conditions(self, usable: Sequence[str] | None, node_id: int) -> Where:
         if isinstance(self._where, str):
-            return with_parameters(parse_expression(self._where), parameters)
+            return with_parameters(parse_expression(self._where), [node_id])
         skipped = set(self._tables or ()).difference(usable or ())
         return {
-            table: with_parameters(parse_expression(condition), parameters)
+            table: with_parameters(parse_expression(condition), [node_id])
             for table, condition in (self._where or {}).items()
             if table not in skipped
         }

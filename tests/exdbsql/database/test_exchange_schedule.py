@@ -144,6 +144,14 @@ def test_an_eviction_waits_for_all_its_nodes(tmp_path):
         assert "evict received by node 2" in " ".join(status_lines(status))
 
 
+def test_an_eviction_can_name_its_own_node(tmp_path):
+    with nodes(tmp_path, (1, 1), is_disk=True) as made:
+        made.connect(0).execute("INSERT INTO x VALUES ('mine', 0), ('handed over', 1)")
+        made.connect(0).scatter(["x"], [1])
+        assert schedule(made, "evict", tables=["x"], nodes=[1], where="v <> $1").run_once()
+        assert rows(made, 0) == [("mine", 0)]
+
+
 def configured(**sections):
     cluster = {"nodeId": 0, "nodes": [{"addr": "127.0.0.1:1"}, {"addr": "127.0.0.1:2"}]}
     return check_config({"database": {"name": "db", "schema": "s.sql"}, "cluster": cluster, **sections}, Path("n.toml"))
@@ -173,7 +181,7 @@ def test_schedules_are_named_by_their_keys():
         ({"evict": [{"tables": ["x"]}]}, "evict[0].nodes: "),
         ({"evict": [{"tables": ["x"], "nodes": [0]}]}, "evict[0] names this node"),
         ({"evict": [{"tables": ["x"], "nodes": [1], "where": ""}]}, "evict[0].where: expected a condition"),
-        ({"evict": [{"tables": ["x"], "nodes": [1], "where": "v = $1"}]}, "evict[0].where: invalid condition"),
+        ({"evict": [{"tables": ["x"], "nodes": [1], "where": "v = $2"}]}, "evict[0].where: invalid condition"),
         ({"gather": [{"name": "a"}], "scatter": [{"name": "a"}]}, "two schedules have the name a"),
     ],
 )
