@@ -10,10 +10,11 @@ In a cluster, the locks of new keys and referenced rows are queued, so that they
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import dataclass
 from functools import lru_cache
 from itertools import filterfalse
 from time import monotonic
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from exdbsql.cluster.locks.table import ALL, LockRequest
 from exdbsql.commands.planning.statement_cache import PlannedStatement
@@ -39,7 +40,8 @@ _COVER_KEY_SHARE: Final = _COVER_UPDATED | modes.UPDATED | SHARED
 """The locks that conflict with all that KEY_SHARE conflicts with."""
 
 
-class _Queued(NamedTuple):
+@dataclass(slots=True)
+class _Queued:
     needs: Sequence[Need]
     verify: Callable[[], None]
     run: int | None
@@ -130,14 +132,10 @@ class StatementLocks(LockOwner):
 
     def _settle(self, queue: list[_Queued]) -> None:
         """A request waits only for the locks of one run, so that a timeout or a deadlock names that run."""
-        merged: dict[tuple[Space, int], list[Any]] = {}
-        for entry in queue:
-            for space, keys, mode in entry.needs:
-                merged.setdefault((space, mode), []).extend(keys)
-        self.failed_run = queue[0].run
-        if self.lock(
-            [(space, keys, mode) for (space, mode), keys in merged.items()], waits=queue[0].run == queue[-1].run
-        ):
+        first = queue[0]
+        self.failed_run = first.run
+        needs = first.needs if len(queue) == len(first.needs) == 1 else _merged_needs(queue)
+        if self.lock(needs, first.run == queue[-1].run):
             for entry in queue:
                 self.failed_run = entry.run
                 entry.verify()
@@ -238,6 +236,15 @@ class StatementLocks(LockOwner):
 @lru_cache(1024)
 def _use_of_sequence(sequence_id: int) -> modes.TableLocks:
     return frozenset([(sequence_id, modes.ROW_EXCLUSIVE_LOCK)])
+
+
+def _merged_needs(queue: list[_Queued]) -> list[Need]:
+    """Return one need for each space and mode."""
+    merged: dict[tuple[Space, int], list[Any]] = {}
+    for entry in queue:
+        for space, keys, mode in entry.needs:
+            merged.setdefault((space, mode), []).extend(keys)
+    return [(space, keys, mode) for (space, mode), keys in merged.items()]
 
 
 def _may_free_values(store: TableStore) -> bool:
