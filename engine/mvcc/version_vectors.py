@@ -169,8 +169,8 @@ class Dots:
                 self.note_arrivals((dot,))
 
     def note_arrivals(self, dots: Iterable[Dot]) -> None:
-        """Call before `assign`. A dot that fills a gap may lie behind the positions of sweeps and of receivers."""
-        if self._knowledge.gaps:
+        """Call before `assign`. On a partial replica, a dot may arrive behind `swept` and the bookmarks of receivers."""
+        if self._knowledge.is_partial:
             for origin, lowest in dict(sorted(dots, reverse=True)).items():
                 if covers(self.vector, (origin, lowest)):
                     self.swept[origin] = min(self.swept.get(origin, 0), lowest - 1)

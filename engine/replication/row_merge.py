@@ -16,19 +16,17 @@ Other commits run between the pieces. A decision to take a row stays valid becau
 A decision to skip one stays valid because T's knowledge only grows.
 """
 
-from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from itertools import chain, repeat
 from typing import TYPE_CHECKING, Protocol
 
-from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication import due_changes, shipments
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
+from exdbsql.engine.replication.merge_target import MergeTarget
 from exdbsql.engine.replication.missed_changes import evicted_unheard
 from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
@@ -50,7 +48,6 @@ from exdbsql.schema.base.shipment import (
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.model.conflict_policy import NEWEST_WINS
-from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
@@ -93,8 +90,7 @@ class RowMerge:
         self._compile = partial(exchanges.compile_filter, incoming.store)
         self._theirs = Causality(source, NO_KNOWLEDGE, self._compile)
         self._filter: str | None = None
-        self._earlier = incoming.gained  # from the earlier sources of this exchange
-        self._runs: deque[tuple[Sequence[Key], int, Sequence[int]]] = deque()
+        self._target = MergeTarget(database, pending, incoming, dots, conflicts)
         self._count = 0
         self._present: ScratchMap | None = None  # the keys of a complete shipment
 
@@ -120,7 +116,7 @@ class RowMerge:
                 changes = self._apply_filter(changes, self._filter)
             yield max(count, self._merge(columns_of(changes)) if changes else 0)
             yield from self._spill_if_large()
-        yield from self._add_dots()
+        yield from self._target.add_dots()
         if self._present is not None:
             yield from self._remove_absent(self._present)
         return self._count
@@ -155,21 +151,7 @@ class RowMerge:
                 self._incoming.gained |= theirs.passed_on(self._filter, DotSet.of(dots))
 
     def _ours(self) -> Causality:
-        known = self._dots.knowledge | self._earlier if self._earlier else self._dots.knowledge
-        return Causality(node_of(self._database.origin), known, self._compile)
-
-    def _own_dots(self, keys: Sequence[Key]) -> list[Dot | None]:
-        """The dots of these keys after the changes of the earlier sources."""
-        stored = self._dots.get_many(keys)
-        if not self._earlier:
-            return stored
-        writes = self._incoming.writes
-        found = zip(keys, self._incoming.dots_of(keys), stored, strict=True)
-        return [coming or (None if here is None or key in writes else here) for key, coming, here in found]
-
-    def _own_row(self, key: Key) -> Row | None:
-        writes = self._incoming.writes
-        return writes[key] if key in writes else self._store.newest(key)
+        return Causality(node_of(self._database.origin), self._target.knowledge(), self._compile)
 
     def _apply_filter(self, changes: Sequence[Change], text: str) -> list[Change]:
         """Apply rule 6, and return the changes that remain to be merged.
@@ -180,11 +162,11 @@ class RowMerge:
         remaining = [change for change in changes if type(change[1]) is tuple]
         rowless = [change for change in changes if type(change[1]) is not tuple]
         ours, left, contested = self._ours(), {}, []
-        for change, mine in zip(rowless, self._own_dots([change[0] for change in rowless]), strict=True):
+        for change, mine in zip(rowless, self._target.dots_of([change[0] for change in rowless]), strict=True):
             key, dot = change[0], change[2:]
             if self._newest_wins and self._store.reserved.key_taken(key, self._pending):
                 contested.append(dot)  # another exchange may be bringing an older version
-            if mine is None or not ours.matches(text, row := self._own_row(key)):
+            if mine is None or not ours.matches(text, row := self._target.row_of(key)):
                 continue
             if change[1] is not EXCLUDED:
                 remaining.append(change)
@@ -203,7 +185,7 @@ class RowMerge:
     def _spill_if_large(self) -> Steps[None]:
         pending = self._pending
         if pending.should_spill(self._incoming, self._database.placement):
-            yield from self._add_dots()
+            yield from self._target.add_dots()
             yield from pending.spill(self._incoming, self._database.disk)
             if isinstance(present := self._present, dict):
                 self._present = pending.new_map()
@@ -222,17 +204,12 @@ class RowMerge:
         origin = origins[0]
         if origins.count(origin) == len(origins) and min(counters) > known.get(origin, 0) and self._replaces(keys):
             _check_dots(origin)
-            if incoming.spilled is None:
-                incoming.rows.update(zip(keys, rows, strict=True))
-                untrack(incoming.rows)
-                self._runs.append((keys, origin, counters))
-            else:
-                incoming.add(Piece(keys, rows, list(zip(repeat(origin), counters))))
+            self._target.add_run(keys, rows, origin, counters)
             self._count += len(keys)
         else:
             _check_dots(min(*origins, *counters))
             keys = self._merge_each(changes, ours)
-        self._reserve(keys)
+        self._target.reserve(keys)
         if keys and self._newest_wins:
             others = [other for other in self._exchanges.incoming_to(store) if other is not incoming]
             if others or ours.knowledge.is_partial:
@@ -242,18 +219,9 @@ class RowMerge:
         self._pending.note_size(incoming, len(rows), cost)
         return cost
 
-    def _add_dots(self) -> Steps[None]:
-        """Add the dots of the pieces that were taken whole. In a single pass, all dicts would grow in the same step."""
-        while self._runs:
-            keys, origin, counters = self._runs.popleft()
-            dots = list(zip(repeat(origin), counters))  # no collection may run while the large dict is tracked
-            self._incoming.dots.update(zip(keys, dots, strict=True))
-            untrack(self._incoming.dots)
-            yield len(keys)
-
     def _replaces(self, keys: Sequence[Key]) -> bool:
         """Whether the source has seen every version that this node has of these rows."""
-        if self._earlier and any(self._incoming.dots_of(keys)):
+        if self._target.earlier and any(self._incoming.dots_of(keys)):
             return False
         return self._theirs.knowledge.holds_all(list(filter(None, self._dots.get_many(keys))))
 
@@ -263,11 +231,11 @@ class RowMerge:
         needs_rows = bool(ours.knowledge.filtered or theirs.knowledge.filtered)
         taken: list[tuple[Key, Row | None, Dot]] = []
         absent: list[Dot] = []
-        for (key, row, origin, counter), mine in zip(changes, self._own_dots(changes.keys), strict=True):
+        for (key, row, origin, counter), mine in zip(changes, self._target.dots_of(changes.keys), strict=True):
             dot = origin, counter
             if mine == dot:
                 continue
-            own_row = self._own_row(key) if mine and needs_rows else None
+            own_row = self._target.row_of(key) if mine and needs_rows else None
             if mine is None and ours.has_seen(dot, row):
                 absent.append(dot)
             elif mine is None or (theirs.supersedes(dot, row, mine, own_row) and not self._is_later(mine, dot)):
@@ -290,7 +258,7 @@ class RowMerge:
     def _settle(self, key: Key, theirs: Version, mine: Dot, taken: list[tuple[Key, Row | None, Dot]]) -> bool:
         """Add the resolution of a conflict to `taken`, or return False if the user has to choose a side."""
         incoming = self._incoming
-        resolution = self._resolver.resolve(self._own_version(key, mine), theirs)
+        resolution = self._resolver.resolve(self._target.version_of(key, mine), theirs)
         if resolution is None:
             return False
         winner, loser, keeps_dot = resolution
@@ -313,62 +281,35 @@ class RowMerge:
         """Whether time proves that `other` does not supersede `dot`, whatever a partial replica has heard of."""
         return self._newest_wins and SETTLED_HERE not in (dot, other) and is_timestamp(dot[1]) and dot[1] >= other[1]
 
-    def _own_version(self, key: Key, dot: Dot) -> Version:
-        """The winner against an earlier source has no dot yet. It competes with its former one, or as a new change."""
-        row = self._own_row(key)
-        if dot != SETTLED_HERE:
-            return Version(row, dot)
-        former = self._dots.get(key) if is_identical(row, self._store.newest(key)) else None
-        highest = max(self._dots.highest, *self._earlier.bound.values())
-        return Version(row, former or (self._database.origin, highest + 1))
-
     def _log_conflict(self, loser: Version, winner: Version) -> None:
         if self._has_level_3:
             self._incoming.conflicts.add(self._resolver.describe(loser, winner, self._database.clock_us()))
 
     def _remove_absent(self, present: ScratchMap) -> Steps[None]:
         """Delete the rows that the source has seen and that its complete shipment lacks."""
-        incoming = self._incoming
-        own = chain.from_iterable(block.values() for _, block in self._dots.blocks_unknown_to({}))
-        earlier = (incoming.spilled or list(incoming.dots)) if self._earlier else ()
-        for keys in pieces(chain(own, earlier)):
+        for keys in pieces(self._target.all_keys()):
             absent = [key for key in keys if key not in present]
             held = self._theirs.knowledge.held
-            gone = {key: dot for key, dot in zip(absent, self._own_dots(absent), strict=True) if dot and dot in held}
+            gone = {
+                key: dot for key, dot in zip(absent, self._target.dots_of(absent), strict=True) if dot and dot in held
+            }
             if (text := self._filter) is not None:
-                gone = {key: dot for key, dot in gone.items() if self._theirs.matches(text, self._own_row(key))}
+                gone = {key: dot for key, dot in gone.items() if self._theirs.matches(text, self._target.row_of(key))}
             self._remove(gone)
             yield len(keys)
             yield from self._spill_if_large()
 
     def _remove(self, gone: Mapping[Key, Dot]) -> None:
         """Remove rows without leaving tombstones."""
-        incoming, stored = self._incoming, []
-        for key, here in zip(gone, self._dots.get_many(list(gone)), strict=True):
-            if here:
-                stored.append(key)
-            else:
-                incoming.discard(key)
-        incoming.add(Piece(stored, [None] * len(stored), [None] * len(stored)))
-        self._reserve(stored)
-        self._pending.note_size(incoming, len(stored), len(stored))
+        removed = self._target.remove(gone)
         if gone and self._filter is not None:
-            self._count += len(stored)
+            self._count += removed
             self._note_evicted(DotSet.of(gone.values()) & self._dots.knowledge.received)
 
     def _note_evicted(self, dots: DotSet) -> None:
         """These changes count as received, but a filter has removed their rows. This node cannot pass them on."""
         if dots:
             self._incoming.gained |= Knowledge(evicted=dots.bound)
-
-    def _reserve(self, keys: Sequence[Key]) -> None:
-        store, pending = self._store, self._pending
-        if store.reserved.has_other_holder(pending):
-            for key in keys:
-                if store.reserved.key_taken(key, pending):
-                    self._conflicts.reserved = constraints.pending_conflict(store, constraints.key_text(store, key))
-                    return
-        pending.reservations_in(store).take(pending, keys, ())
 
 
 def _check_dots(least: int) -> None:

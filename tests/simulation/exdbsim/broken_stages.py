@@ -12,7 +12,7 @@ from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.replication import installation
 from exdbsql.engine.replication.exchange_log import ExchangeLog
 from exdbsql.engine.replication.installation import Installation
-from exdbsql.engine.replication.row_merge import RowMerge
+from exdbsql.engine.replication.merge_target import MergeTarget
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.state import EngineState
 
@@ -35,7 +35,7 @@ BUGS = {
     "no-version-gap": lambda: patch.object(installation, "VERSION_GAP", 1),
     "preimages-are-pruned": _without_snapshot,
     "dots-are-not-allocated": lambda: patch.object(Installation, "_allocate_dots", _nothing),
-    "keys-are-not-reserved": lambda: patch.object(RowMerge, "_reserve", _nothing),
+    "keys-are-not-reserved": lambda: patch.object(MergeTarget, "reserve", _nothing),
     "ships-the-newest-rows": lambda: patch.object(Reads, "get_each", lambda _, store, keys: [*map(store.newest, keys)]),
     "ddl-ignores-the-installation": lambda: patch.object(text_changes, "complete_installation", _nothing),
     "tasks-are-not-cancelled": lambda: patch.object(Tasks, "cancel", _nothing),
