@@ -215,3 +215,18 @@ def test_a_relay_sweeps_the_tombstones_between_gaps(start, last):
     assert tombstones_after(1, relay) == 1
     ship(relay, hub)
     assert tombstones_after(1, relay) == 0 and ids(hub) == []
+
+
+def test_a_row_cannot_leave_a_filter_while_its_earlier_version_is_prepared(start):
+    hub, site = start(0), start(1)
+    source, target = hub.engine.exchange, site.engine.exchange
+    fill(hub, 1)
+    filters = ExchangeTables(hub.session, ["t"], "v < 5").filters()
+    run_steps(target.prepare("earlier", [(0, source.read_changes({"t": {}}, filters))]))
+    hub.run("UPDATE t SET v = 9")
+    with pytest.raises(exdbsql.ConflictError, match="a filtered row"):
+        ship(hub, site, "v < 5")
+    run_steps(target.finish("earlier", True))
+    assert ids(site) == [1]
+    ship(hub, site, "v < 5")
+    assert ids(site) == []
