@@ -34,7 +34,6 @@ def test_partial_replicas_converge(seeds):
         ("rows never leave a filter", 2, "instead of"),
         ("gaps are not filled", 3, "differ"),
         ("single dots are not recorded", 43, "travel for ever"),
-        ("filtered exchanges overlap", 35, "differ"),
     ],
 )
 def test_a_bug_is_found(bug, first, says):

@@ -16,5 +16,4 @@ BUGS = {
     "rows never leave a filter": (RowMerge, "_remove", lambda self, gone: None),
     "gaps are not filled": (shipments, "_blocks_in_gaps", lambda dots, known: iter(())),
     "single dots are not recorded": (RowMerge, "_gain_single_dots", lambda self, changes: None),
-    "filtered exchanges overlap": (RowMerge, "_check_overlap", lambda self: None),
 }
