@@ -244,6 +244,7 @@ def take_in(
         dots.floor = merged(dots.floor, floor)
         dots.forget(gone)
         dots.conflicts.extend(conflicts)
+        dots.conflicts.aliases.extend(conflicts.aliases, dots.get)
 
 
 def read(record: bytes) -> Any:

@@ -4,6 +4,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
+from exdbsql.engine.mvcc.dot_aliases import DotAliases
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.types.codec import pack, unpack
 
@@ -31,11 +32,15 @@ class ResolvedConflict(NamedTuple):
 
 
 class ConflictLog:
-    """A queue of packed entries that drops the oldest. `total` also counts the dropped ones."""
+    """A queue of packed entries that drops the oldest. `total` also counts the dropped ones.
 
-    __slots__ = ("_bytes", "_entries", "total")
+    The `aliases` of the winning rows are stored with it.
+    """
 
-    def __init__(self, total: int = 0, entries: Sequence[bytes] = ()) -> None:
+    __slots__ = ("_bytes", "_entries", "aliases", "total")
+
+    def __init__(self, total: int = 0, entries: Sequence[bytes] = (), aliases: bytes = b"") -> None:
+        self.aliases = DotAliases(aliases)
         self.total = total
         self._entries = deque(entries)
         self._bytes = sum(map(len, entries))
@@ -68,7 +73,8 @@ class ConflictLog:
 
     def to_wire(self) -> list[Any]:
         """Return the constructor's arguments, as the last fields of a record. An empty log has none."""
-        return [self.total, list(self._entries)] if self.total else []
+        aliases = self.aliases.to_wire()
+        return [self.total, list(self._entries), *aliases] if self.total or aliases else []
 
 
 def _shortened(row: Row | None) -> Row | None:

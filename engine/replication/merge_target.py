@@ -66,6 +66,10 @@ class MergeTarget:
         highest = max(self._dots.highest, *self.earlier.bound.values())
         return Version(row, former or (self._database.origin, highest + 1))
 
+    def aliases_of(self, key: Key, dot: Dot) -> Sequence[Dot]:
+        """The other dots of a key's row, after the changes of the earlier sources."""
+        return self._incoming.conflicts.aliases.of(key, dot) or self._dots.conflicts.aliases.of(key, dot)
+
     def all_keys(self) -> Iterator[Key]:
         """The keys of the stored rows and tombstones, and of those from the earlier sources."""
         incoming = self._incoming

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.dot_aliases import DotAliases
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.table import TableStore
@@ -21,7 +22,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.pieces import exceeds_one_step, piece_rows, pieces, slices
 from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
 from exdbsql.engine.txn.commits import Changes
-from exdbsql.engine.txn.rebuilds import RowChange, loses_key, moved_writes
+from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key, moved_writes
 from exdbsql.engine.txn.write_set import key_from_wire, rows_by_key
 from exdbsql.schema.base.dot_set import NO_DOTS, DotSet
 from exdbsql.schema.base.hybrid_clock import FIRST_TIMESTAMP, next_counter
@@ -276,6 +277,8 @@ class PreparedExchange:
         if incoming is None:
             return
         former, incoming.store, self.incoming[anew] = replace(incoming), anew, incoming
+        if key_change(old, anew) is not None:
+            incoming.conflicts.aliases = DotAliases()
         if change is not None or loses_key(old, anew):
             incoming.rows, incoming.dots = {}, {}
             if former.spilled is not None:

@@ -38,7 +38,7 @@ class Version(NamedTuple):
 
 
 class Resolution(NamedTuple):
-    """The outcome for two versions. It has no `loser` if they are identical."""
+    """The outcome for two versions. It has no `loser` if they are identical, or one is a successor."""
 
     winner: Version
     loser: Version | None
@@ -56,12 +56,14 @@ class Resolver:
         self._position = None if policy.column is None else table.column_index(policy.column)
         self._table = table
 
-    def resolve(self, target: Version, source: Version) -> Resolution | None:
-        """Return None if the user has to choose a side."""
+    def resolve(self, target: Version, source: Version, is_successor: bool = False) -> Resolution | None:
+        """Return None if the user has to choose a side. A successor supersedes an alias of the target."""
         older, newer = sorted((target, source), key=_time_order)
         is_ordered = is_timestamp(newer.dot[1])
         if is_identical(target.row, source.row):
             return Resolution(newer, None, keeps_dot=is_ordered)
+        if is_successor:
+            return Resolution(source, None, keeps_dot=False)
         if self._rule == "error":
             return None
         if self._rule == "newest" and is_ordered:

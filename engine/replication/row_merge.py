@@ -8,6 +8,7 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 4. Otherwise the changes are concurrent. The operation aborts unless resolution.py chooses a winner. A new dot for the
    winner is numbered at the commit. T's row also needs one if S might never be sent it again.
    Under "newest", S asks for it instead (due_changes.py).
+   A version that supersedes an alias of T's row wins without a conflict (mvcc/dot_aliases.py).
 5. T's knowledge gains the dots that S holds, under the shipment's row filter if it has one.
 6. Under a filter, a tombstone or an excluded row affects only a row of T that passes the filter. An excluded row that
    supersedes it removes it without a tombstone.
@@ -48,6 +49,7 @@ from exdbsql.schema.base.shipment import (
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ConflictError, ProtocolError
 from exdbsql.schema.model.conflict_policy import NEWEST_WINS
+from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
@@ -258,7 +260,9 @@ class RowMerge:
     def _settle(self, key: Key, theirs: Version, mine: Dot, taken: list[tuple[Key, Row | None, Dot]]) -> bool:
         """Add the resolution of a conflict to `taken`, or return False if the user has to choose a side."""
         incoming = self._incoming
-        resolution = self._resolver.resolve(self._target.version_of(key, mine), theirs)
+        ours, aliases = self._target.version_of(key, mine), self._target.aliases_of(key, mine)
+        is_successor = any(self._theirs.supersedes(theirs.dot, theirs.row, alias, ours.row) for alias in aliases)
+        resolution = self._resolver.resolve(ours, theirs, is_successor)
         if resolution is None:
             return False
         winner, loser, keeps_dot = resolution
@@ -266,9 +270,14 @@ class RowMerge:
             incoming.needs_timestamps = self._has_level_3
         else:
             self._log_conflict(loser, winner)
-            self._count += winner is theirs
+        names = [mine, *aliases] if is_identical(winner.row, ours.row) else []
+        self._count += not names
+        names += [theirs.dot] if loser is not theirs else []
         is_missed = winner is not theirs and not self._newest_wins and self._theirs.may_skip(mine)
-        if not keeps_dot or mine == SETTLED_HERE or is_missed:
+        dot = SETTLED_HERE if not keeps_dot or mine == SETTLED_HERE or is_missed else winner.dot
+        if self._has_level_3 and not self._newest_wins:  # what an operator keeps is a change of this node
+            incoming.conflicts.aliases.set(key, dot, () if loser and self._keep else names)
+        if dot == SETTLED_HERE:
             if theirs.row is None and winner.row is not None:  # the size of the shipment does not tell of this row
                 incoming.size += cost_of([winner.row]) * BYTES_PER_ROW
             incoming.settled += mine != SETTLED_HERE

@@ -157,7 +157,10 @@ def test_no_session_sees_the_old_keys_of_an_entry_that_aborts(monkeypatch):
     engines.commit("UPDATE t SET body = 'b'")
     follower, seen = engines.all[1], []
     store, publish = follower.table("t"), follower.publish
-    look = lambda *given: (seen.append(store.indexes["i"].value_of(store.rows_at()[1])), publish(*given))
+    look = lambda *given, **named: (
+        seen.append(store.indexes["i"].value_of(store.rows_at()[1])),
+        publish(*given, **named),
+    )
     monkeypatch.setattr(follower, "publish", look)
     assert engines.apply(loser) == "40001"
     assert seen == ["bb"]
