@@ -14,6 +14,7 @@ from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.mvcc.gc_tuning import BULK
+from exdbsql.engine.mvcc.version_vectors import origin_of
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.replication.distributed import Exchange
@@ -80,7 +81,7 @@ class Database(EngineState):
         """
         with self.commit_lock:
             self.node_id = node_id
-            self.origin = (incarnation << 16) | node_id
+            self.origin = origin_of(node_id, incarnation)
             self.in_cluster = True
             self.row_ids.enter_cluster(node_id)
 

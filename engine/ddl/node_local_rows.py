@@ -22,7 +22,7 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.disk.dots import move_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import NODE_BITS, Dots, node_of
+from exdbsql.engine.mvcc.version_vectors import Dots, node_of, origin_of, resolution_origin
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
 from exdbsql.engine.txn.rebuilds import (
@@ -231,7 +231,8 @@ def _applies_to(base: Dictionary, resolved: ResolvedDdl) -> bool:
 
 def another_origin(store: TableStore, origin: int) -> int:
     """Return the origin to use after resetting `store`. It differs from `origin` if that has changed the table."""
-    if store.distributed is None or not store.distributed.vector.get(origin):
+    vector = {} if store.distributed is None else store.distributed.vector
+    if not (counter := vector.get(origin) or vector.get(resolution_origin(origin))):
         return origin
-    digest = hashlib.blake2b(repr((origin, store.name, store.distributed.vector[origin])).encode(), digest_size=6)
-    return int.from_bytes(digest.digest(), "big") << NODE_BITS | node_of(origin)
+    digest = hashlib.blake2b(repr((origin, store.name, counter)).encode(), digest_size=6)
+    return origin_of(node_of(origin), int.from_bytes(digest.digest(), "big"))

@@ -51,6 +51,23 @@ BULK: Final = 64
 _origin: Final = itemgetter(0)
 _counter: Final = itemgetter(1)
 NODE_BITS: Final = 16
+_RESOLUTION_MARK: Final = 0xFF << 56
+"""A stored origin of users' changes may have these bits by chance. That can only cause a needless conflict."""
+
+
+def origin_of(node_id: int, incarnation: int) -> int:
+    """The origin of users' changes. It lacks the highest bit of the mark."""
+    return (incarnation << NODE_BITS | node_id) % (1 << 63)
+
+
+def resolution_origin(origin: int) -> int:
+    """The origin under which the same incarnation numbers the winners of conflicts."""
+    return origin | _RESOLUTION_MARK
+
+
+def is_resolution(dot: Dot) -> bool:
+    """Whether an exchange has made this dot, and not a user's change."""
+    return dot[0] >= _RESOLUTION_MARK
 
 
 def node_of(origin: int) -> int:

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from exdbsql.engine.mvcc.version_vectors import Dot, covers, node_of
+from exdbsql.engine.mvcc.version_vectors import Dot, covers, is_resolution, node_of
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.shipment import RowFilter
@@ -29,13 +29,14 @@ class Causality:
         """Whether the version that the node holds replaces another version of that row.
 
         A node may have seen the other version without keeping it: it has evicted the row, or a filter has brought the
-        tombstone of a row that it lacked. It could not compare later arrivals with that version. Only its own changes
-        therefore replace it.
+        tombstone of a row that it lacked. It could not compare later arrivals with that version. Only its users' changes
+        therefore replace it, and not the winners of its conflicts.
         """
-        if dot[0] == other_dot[0]:
-            return dot[1] > other_dot[1]
-        if node_of(dot[0]) == self.node_id:
-            return self.has_seen(other_dot, row if other_row is None else other_row)
+        if not is_resolution(dot):
+            if dot[0] == other_dot[0]:
+                return dot[1] > other_dot[1]
+            if node_of(dot[0]) == self.node_id:
+                return self.has_seen(other_dot, row if other_row is None else other_row)
         return not covers(self.knowledge.evicted, other_dot) and self.has_seen(other_dot, other_row)
 
     def may_skip(self, dot: Dot) -> bool:

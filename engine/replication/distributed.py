@@ -19,7 +19,7 @@ from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.version_vectors import Dots, node_of, resolution_origin
 from exdbsql.engine.replication import shipments, tombstones
 from exdbsql.engine.replication.clearances import Clearances
 from exdbsql.engine.replication.eviction import Counts, Eviction, LockFreeRows, Receipts
@@ -262,7 +262,9 @@ class Exchange:
             self._database, pending
         ):  # after a restart, or after DDL has interrupted the move
             database.placement.move_now(store)
-        first_dots = {one.store.definition.id: one.next_dot(database.origin) for one in pending.live()}
+        first_dots = {
+            one.store.definition.id: one.next_dot(resolution_origin(database.origin)) for one in pending.live()
+        }
         self.log.write_commit(operation, first_dots)
         pending.is_kept = False
         self._installation = Installation(database, pending, first_dots)
@@ -321,7 +323,7 @@ class Exchange:
     def _publish(self, pending: PreparedExchange) -> None:
         database = self._database
         live = pending.live()
-        made = [(one.store, one.dots_for(database.origin)) for one in live]
+        made = [(one.store, one.dots_for(resolution_origin(database.origin))) for one in live]
         merges = [(one.store, one.final_knowledge(), one.floor, one.vanished(), one.conflicts) for one in live]
         database.publish(pending.changes(), database.head[1], made, merges)
         for store, knowledge, floor, vanished, conflicts in merges:

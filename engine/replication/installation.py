@@ -96,7 +96,7 @@ class Installation:
             self.complete()
 
     def _allocate_dots(self) -> None:
-        """Make local commits continue after the dots of the resolved conflicts."""
+        """Make the timestamps of local commits follow the dots of the resolved conflicts."""
         for one in self._tables:
             if one.settled and one.store.distributed is not None:
                 origin, counter = self._first_dots[one.store.definition.id]

@@ -65,3 +65,24 @@ def test_the_site_with_the_greatest_value_deletes_its_row(world):
     world.nodes[2].con.execute("DELETE FROM t WHERE id > 1")
     assert not conflicts(world, 2)
     assert world.rows(world.nodes[0]) == {1: 3}
+
+
+def test_the_winner_of_a_conflict_does_not_replace_an_evicted_row(tmp_path):
+    world = PartialReplicas(2)
+    with closing(Network(tmp_path, 4, Random(0), is_star=False)) as world.network:
+        hub, site, *others = world.nodes = world.network.nodes
+        for node in world.nodes:
+            node.con.execute(
+                "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, site int, version int)"
+                " WITH (on_conflict = 'greatest(version)')"
+            )
+        world.upsert(site, key=1, site=1, version=9)
+        world.pull(hub, site)
+        site.coordinator.evict({"t": None}, [hub.id], lambda result: None)
+        world.network.settle()
+        for other in others:
+            world.upsert(other, key=1, site=1, version=other.id)
+            world.pull(site, other)
+        assert world.rows(site) == {1: 3}
+        world.pull(hub, site)
+        assert world.rows(hub) == {1: 9}

@@ -24,7 +24,7 @@ import numpy as np
 
 from exdbsql.common.pages import unpack_columns, unpack_page
 from exdbsql.dbapi.connection import Connection
-from exdbsql.engine.mvcc.version_vectors import Dot, covers, node_of
+from exdbsql.engine.mvcc.version_vectors import Dot, covers, is_resolution, node_of
 from exdbsql.integrations.dask.segments import Segments
 from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.knowledge import Knowledge
@@ -73,10 +73,11 @@ class NodeRows:
 
     def supersedes(self, dot: Dot, other_dot: Dot, excluded: set[Dot]) -> bool:
         """Whether this node's version of a row replaces another. Its filters reject the rows of `excluded`."""
-        if dot[0] == other_dot[0]:
+        if dot == other_dot or (dot[0] == other_dot[0] and not is_resolution(dot)):
             return dot[1] >= other_dot[1]
         has_seen = other_dot in self.knowledge.offered and other_dot not in excluded
-        return has_seen and (node_of(dot[0]) == self.node or not covers(self.knowledge.evicted, other_dot))
+        is_own_change = node_of(dot[0]) == self.node and not is_resolution(dot)
+        return has_seen and (is_own_change or not covers(self.knowledge.evicted, other_dot))
 
     @cached_property
     def positions(self) -> dict[Any, int]:

@@ -20,7 +20,13 @@ from typing import Any
 from exdbsim.checks import Violation
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot, StoreDots, covers, node_of
+from exdbsql.engine.mvcc.version_vectors import (
+    Dot,
+    StoreDots,
+    covers,
+    node_of,
+    resolution_origin,
+)
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.txn.commits import Changes
@@ -130,7 +136,10 @@ class DotLedger:
             self._known(node, store, key, dot)
             self._say(f"{node} · {store.name} takes {self.dot(dot)}: {key!r} is {row}; it had {self.dot(former)}")
             return
-        if dot[0] != engine.origin or (table, dot) in self._changes:
+        if (
+            dot[0] != (engine.origin if self.incoming is None else resolution_origin(engine.origin))
+            or (table, dot) in self._changes
+        ):
             raise Violation(
                 f"node {node} gives the dot {self.dot(dot)} to a change of {key!r} in {store.name}, {row}: "
                 f"it names another change, {self._told(table, dot)}"
