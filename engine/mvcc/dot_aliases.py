@@ -1,8 +1,8 @@
 """The other dots of rows that an exchange has merged without an operator.
 
 A merged row has a dot that its sender may never receive. The sender's next change would conflict with it, although
-nobody else has changed the row. A user's change that supersedes an *alias* of the row therefore wins. The winner of
-another conflict does not, because two nodes could then swap their rows for ever.
+nobody else has changed the row. A user's change on the node that made an *alias* of the row therefore wins. The winner
+of another conflict does not, because two nodes could then swap their rows for ever.
 
 Forgetting an alias costs only that conflict, so their number is bounded.
 """

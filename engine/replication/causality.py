@@ -39,6 +39,14 @@ class Causality:
                 return self.has_seen(other_dot, row if other_row is None else other_row)
         return not covers(self.knowledge.evicted, other_dot) and self.has_seen(other_dot, other_row)
 
+    def continues(self, dot: Dot, earlier: Dot) -> bool:
+        """Whether a user of the node has changed a version that the node itself had made.
+
+        Having received a version is not enough, because a sender may have evicted its successor and shipped neither.
+        """
+        is_own = node_of(dot[0]) == node_of(earlier[0]) == self.node_id
+        return is_own and not is_resolution(dot) and self.supersedes(dot, None, earlier, None)
+
     def may_skip(self, dot: Dot) -> bool:
         """Whether shipments to the node may omit a change, although it lacks that version of the row."""
         return covers(self.knowledge.evicted, dot) or any(dot in dots for dots in self.knowledge.filtered.values())

@@ -57,7 +57,7 @@ class Resolver:
         self._table = table
 
     def resolve(self, target: Version, source: Version, is_successor: bool = False) -> Resolution | None:
-        """Return None if the user has to choose a side. A successor supersedes an alias of the target."""
+        """Return None if the user has to choose a side. A successor continues an alias of the target."""
         older, newer = sorted((target, source), key=_time_order)
         is_ordered = is_timestamp(newer.dot[1])
         if is_identical(target.row, source.row):

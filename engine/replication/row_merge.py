@@ -8,7 +8,7 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 4. Otherwise the changes are concurrent. The operation aborts unless resolution.py chooses a winner. A new dot for the
    winner is numbered at the commit. T's row also needs one if S might never be sent it again.
    Under "newest", S asks for it instead (due_changes.py).
-   A user's change that supersedes an alias of T's row wins without a conflict (mvcc/dot_aliases.py).
+   A user's change that continues an alias of T's row wins without a conflict (mvcc/dot_aliases.py).
 5. T's knowledge gains the dots that S holds, under the shipment's row filter if it has one.
 6. Under a filter, a tombstone or an excluded row affects only a row of T that passes the filter. An excluded row that
    supersedes it removes it without a tombstone.
@@ -22,7 +22,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot, Dots, is_resolution, node_of
+from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication import due_changes, shipments
 from exdbsql.engine.replication.causality import Causality
@@ -261,9 +261,7 @@ class RowMerge:
         """Add the resolution of a conflict to `taken`, or return False if the user has to choose a side."""
         incoming = self._incoming
         ours, aliases = self._target.version_of(key, mine), self._target.aliases_of(key, mine)
-        is_successor = not is_resolution(theirs.dot) and any(
-            self._theirs.supersedes(theirs.dot, theirs.row, alias, ours.row) for alias in aliases
-        )
+        is_successor = any(self._theirs.continues(theirs.dot, alias) for alias in aliases)
         resolution = self._resolver.resolve(ours, theirs, is_successor)
         if resolution is None:
             return False

@@ -14,8 +14,8 @@ from exdbsim.partial_replicas import PartialReplicas
     "seeds",
     [
         range(7),
-        pytest.param([*range(7, 50), 304], marks=pytest.mark.slow),
-        pytest.param(range(50, 600), marks=pytest.mark.soak),
+        pytest.param([*range(7, 50), 113, 149, 304, 557], marks=pytest.mark.slow),
+        *(pytest.param(range(first, first + 100), marks=pytest.mark.soak) for first in range(50, 850, 100)),
     ],
 )
 def test_partial_replicas_converge(seeds):

@@ -13,7 +13,7 @@ from exdbsim.policy_world import BUGS, PolicyWorld
     [
         range(4),
         pytest.param(range(4, 30), marks=pytest.mark.slow),
-        pytest.param(range(30, 500), marks=pytest.mark.soak),
+        *(pytest.param(range(first, first + 47), marks=pytest.mark.soak) for first in range(30, 500, 47)),
     ],
 )
 def test_the_nodes_converge(seeds):

@@ -48,6 +48,7 @@ class PartialReplicas:
         self.revived = set()  # replaced versions that a restore has brought back
         self.backups, self.migrated, self.migrations = {}, Counter(), 0
 
+    @patch("exdbsql.cluster.threads.fibers.sleep", lambda seconds: None)  # nothing happens between retries
     def run(self, steps=120):
         with (
             tempfile.TemporaryDirectory(dir="/dev/shm" if Path("/dev/shm").is_dir() else None) as root,
@@ -219,6 +220,7 @@ class PartialReplicas:
                 if key not in rows and self.is_beyond_repair(other, key, version):
                     continue
                 is_evicted = key not in rows and covers(dots_of(node).knowledge.evicted, dots_of(other).get(key))
+                is_evicted |= key not in rows and version in self.evicted[node.id, key]  # under another dot
                 self.require(is_evicted or rows.get(key) == version, f"nodes {node.id} and {other.id} differ in {key}")
 
     def is_beyond_repair(self, holder, key, version):

@@ -92,6 +92,7 @@ class PolicyWorld:
         self.running, self.changes = [], []
         self.policy, self.is_predictable = "error", True
 
+    @patch("exdbsql.cluster.threads.fibers.sleep", lambda seconds: None)  # nothing happens between retries
     def run(self):
         rng = self.rng
         with ExitStack() as stack:
