@@ -51,13 +51,16 @@ BULK: Final = 64
 _origin: Final = itemgetter(0)
 _counter: Final = itemgetter(1)
 NODE_BITS: Final = 16
-_RESOLUTION_MARK: Final = 0xFF << 56
-"""A stored origin of users' changes may have these bits by chance. That can only cause a needless conflict."""
+_RESOLUTION_MARK: Final = 0x7F << 56
+"""The sign bit stays clear, because Dask clients read origins as int64.
+
+A stored origin of users' changes may have these bits by chance. That can only cause a needless conflict.
+"""
 
 
 def origin_of(node_id: int, incarnation: int) -> int:
     """The origin of users' changes. It lacks the highest bit of the mark."""
-    return (incarnation << NODE_BITS | node_id) % (1 << 63)
+    return (incarnation << NODE_BITS | node_id) % (1 << 62)
 
 
 def resolution_origin(origin: int) -> int:
@@ -67,7 +70,7 @@ def resolution_origin(origin: int) -> int:
 
 def is_resolution(dot: Dot) -> bool:
     """Whether an exchange has made this dot, and not a user's change."""
-    return dot[0] >= _RESOLUTION_MARK
+    return dot[0] & _RESOLUTION_MARK == _RESOLUTION_MARK
 
 
 def node_of(origin: int) -> int:
