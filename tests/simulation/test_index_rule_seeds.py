@@ -71,6 +71,12 @@ class Patterns(Emails):
         return text[1:], text[0] == ("1" if self.replica.feature_level == 2 else "d")
 
 
+class HistoryWithoutRules(CertificationHistory):
+    """Ignores both the rules that a snapshot carries over and those that the applier sets afterwards."""
+
+    rules = property(lambda self: None, lambda self, rules: None)
+
+
 class LateActivation(World):
     def client(self):
         for node in self.nodes:
@@ -102,7 +108,7 @@ def test_verdicts_follow_the_rules_of_the_active_level(machine, seeds):
         ("engine.compat.index_rules.same", lambda *values: True),
         ("engine.replication.snapshot_import._install_history", lambda *arguments: None),
         ("engine.mvcc.table.TableStore.retired_indexes", lambda store: ()),
-        ("engine.replication.snapshot_import.CertificationHistory", lambda **options: CertificationHistory()),
+        ("engine.replication.snapshot_import.CertificationHistory", HistoryWithoutRules),
     ],
 )
 def test_a_broken_rule_is_found(monkeypatch, rule, broken):
