@@ -156,6 +156,9 @@ def _optimised(change: Change, statistics: DatabaseStatistics) -> Change:
         if (conflict := change.conflict) and conflict.new_row:
             conflict = replace(conflict, new_row=planned(conflict.new_row), condition=condition(conflict.condition))
         change = replace(change, conflict=conflict)
+    if change.row.write_checks:
+        checks = tuple(replace(one, condition=planned((one.condition,))[0]) for one in change.row.write_checks)
+        change = replace(change, row=replace(change.row, write_checks=checks))
     if change.returning is not None:
         change = replace(change, returning=replace(change.returning, exprs=planned(change.returning.exprs)))
     return replace(change, source=optimise(change.source, statistics))

@@ -219,6 +219,7 @@ def _expressions(change: Insert | Update | Delete, dictionary: Dictionary) -> It
         index = bound_index(row.table, definition, dictionary)
         yield from (index.parts, index.where)
     yield from (change.source, *(check for _, check in row.checks), *(value for _, value in row.generated))
+    yield from (check.condition for check in row.write_checks)
     if change.returning is not None:
         yield from change.returning.exprs
     if isinstance(change, Insert):

@@ -64,7 +64,7 @@ def is_observed(bound: BoundStatement, catalog: Catalog) -> bool:
         return False
     # Any routine may call a volatile one. That matters once a row is written, or was read in order to be replaced.
     if all(isinstance(change, Insert) and change.conflict is None for change in bound.changes):
-        exposed = as_tuple(tuple(change.returning for change in bound.changes))
+        exposed = as_tuple(tuple((change.returning, change.row) for change in bound.changes))
     else:
         firings = (change.row.firing for change in bound.changes)
         exposed = evaluated_parts(bound), tuple(when for one in firings if one for _, when in one.own.triggers)
@@ -74,7 +74,7 @@ def is_observed(bound: BoundStatement, catalog: Catalog) -> bool:
 def reads_after_writes(bound: BoundStatement) -> bool:
     """Whether a statement that is not observed may read a table after its first write."""
     match bound.change:
-        case _ if bound.change is None or len(bound.changes) > 1:
+        case _ if bound.change is None or len(bound.changes) > 1 or reads_tables(bound.change.row):
             return True
         case Insert(conflict=conflict, returning=returning, source=source) if conflict is not None:
             later = as_tuple((conflict, returning))  # With sequence calls in these, the source is read row by row.

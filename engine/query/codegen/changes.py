@@ -13,7 +13,7 @@ from exdbsql.engine.query.codegen import change_steps as steps
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.part_order import parts_in_order
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
-from exdbsql.engine.query.codegen.row_checks import row_checks
+from exdbsql.engine.query.codegen.row_checks import row_checks, write_checks
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
 from exdbsql.engine.query.codegen.target_rows import TargetRows
@@ -170,7 +170,7 @@ class _ChangeCompiler:
             return lines + self._upsert(change.conflict, body)
         if self.writes_singly:
             return lines + self._loop("for row in rows:", body + self._writing_row("INSERT"))
-        lines += self._collecting(body + self._returning("INSERT"))
+        lines += self._collecting(body + self._testing("view", "INSERT") + self._returning("INSERT"))
         return [*lines, *self._counting("rows"), *self._inserting("rows")]
 
     def _insert_batches(self, change: Insert, source: str, accepting: list[str]) -> list[str]:
@@ -178,7 +178,8 @@ class _ChangeCompiler:
         if self.writes_singly:
             body = self._loop("for row in rows:", accepting + self._writing_row("INSERT") + spilling)
         else:
-            body = [*self._collecting(accepting), f"{self.result} += len(rows)", *self._inserting("rows")]
+            body = self._collecting(accepting + self._testing("view", "INSERT"))
+            body += [f"{self.result} += len(rows)", *self._inserting("rows")]
             body += ["statement.check_keys()", *spilling] if self.statement.has_state else self._checking()
         if self.on_demand:
             return [f"rows = {source}", *body]
@@ -218,7 +219,7 @@ class _ChangeCompiler:
         if (
             self.on_demand
             or steps.has_before_triggers(self.change, "INSERT")
-            or steps.calls_volatile(self.change.row.checks)
+            or steps.calls_volatile((self.change.row.checks, as_tuple(self.change.row)))
         ):
             body = [*accepting, "if txn.takes_locks:", f"    (row,) = lock_proposed({search}, (row,), {mode})", *body]
         else:
@@ -233,6 +234,7 @@ class _ChangeCompiler:
         if conflict.condition is not None:
             test = self.rows.streams.expressions(body).true(conflict.condition)
             body.lines += [f"if not ({test}):", "    continue"]
+        body.lines += self._testing("conflict", "UPDATE")
         lines = self._computing("UPDATE", conflict.new_row, conflict.old_rel, body)
         return body.lines + lines + self._writing_row("UPDATE")
 
@@ -250,6 +252,7 @@ class _ChangeCompiler:
         body += computing
         if self.writes_singly:
             return lines + self._loop(found.loop, body + self._writing_row(event))
+        body += self._testing("view", event)
         body += [*self._returning(event), f"writes[key] = {_new(event)}", *["changed[key] = old"] * keeps_old]
         lines += ["writes, changed = {}, {}", *self._loop(found.loop, body)]
         return [*lines, *self._counting("writes"), self._changing(event, "writes", "changed")]
@@ -261,6 +264,7 @@ class _ChangeCompiler:
                 lines = self._computing(event, when.row, change.target_rel, self.frame) + self._writing_row(event)
                 if when.matched:
                     target = f"key, old = {found.key}, {found.old}"
+                    lines = self._testing("merge", event) + lines
                     lines = [target, "if key in seen:", "    merges_twice()", *lines, "seen.add(key)"]
                 body += [f"if action == {number}:", *indented(lines)]
         return ["seen = set()", *self._loop(found.loop, body or ["pass"])]
@@ -287,11 +291,15 @@ class _ChangeCompiler:
             return lines
         if has_triggers:
             nullable, assigned = (), None
-        return lines + row_checks(self.rows.streams, self.change.row, nullable, assigned)
+        return lines + row_checks(self.rows.streams, self.change.row, nullable, assigned, event)
+
+    def _testing(self, kind: str, event: str) -> list[str]:
+        return write_checks(self.rows.streams, self.change.row, kind, event)
 
     def _writing_row(self, event: str) -> list[str]:
         """A routine in RETURNING must see the written row, and a subquery that reads the transaction must not."""
         is_observed, result = self.statement.is_observed, self._returning(event) or [f"{self.result} += 1"]
+        result = self._testing("view", event) + result
         if self.change.row.is_view:
             return result
         if event == "INSERT":

@@ -1,4 +1,4 @@
-"""Generates the lines that complete the variable ``row`` with its generated columns, and test NOT NULL and CHECK."""
+"""Generates the lines that complete the variable ``row`` with its generated columns, and test it."""
 
 from collections.abc import Sequence
 
@@ -11,7 +11,11 @@ from exdbsql.engine.query.ir.statements import CheckedRow
 
 
 def row_checks(
-    streams: StreamCompiler, row: CheckedRow, nullable: Sequence[bool] = (), assigned: frozenset[int] | None = None
+    streams: StreamCompiler,
+    row: CheckedRow,
+    nullable: Sequence[bool] = (),
+    assigned: frozenset[int] | None = None,
+    event: str = "",
 ) -> list[str]:
     """The lines. If they are known, `nullable` tells which values may be NULL, and `assigned` which have changed."""
     module, table, generated, lines = streams.module, row.table, dict(row.generated), []
@@ -19,6 +23,7 @@ def row_checks(
     if generated:
         parts = [compiler.value(generated[at]) if at in generated else f"row[{at}]" for at in range(len(table.columns))]
         lines.append(f"row = ({', '.join(parts)},)")
+    lines += write_checks(streams, row, "policy", event)
     name = module.constant(table.name)
     for at, column in enumerate(table.columns):
         if (column.not_null or at in table.key_positions) and (not nullable or nullable[at] or at in generated):
@@ -31,4 +36,15 @@ def row_checks(
                 f"if {compiler.false(check)}:",
                 f"    check_violation({name}, {module.constant(constraint)}, row)",
             ]
+    return lines
+
+
+def write_checks(streams: StreamCompiler, row: CheckedRow, kind: str, event: str) -> list[str]:
+    """The lines for the write checks of one kind. Those of an existing row test the variable ``old``."""
+    module, variable, lines = streams.module, "old" if kind in ("conflict", "merge") else "row", []
+    for check in row.write_checks:
+        if check.kind == kind and event in check.events:
+            test = streams.expressions(Frame(module, module.root.lines, {row.row_rel: variable})).true(check.condition)
+            names = ", ".join(map(module.constant, (kind, check.name, row.table.name)))
+            lines += [f"if not ({test}):", f"    write_check_violation({names})"]
     return lines

@@ -6,7 +6,7 @@ The new row is a separate relation (`row_rel`). Constraints and RETURNING are ex
 from __future__ import annotations
 
 from dataclasses import dataclass, field, fields
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.immutable import immutable
@@ -47,6 +47,23 @@ class Firing:
 
 
 @immutable
+class WriteCheck:
+    """A condition that must be true for a row of one of `events`, like PostgreSQL's WithCheckOption.
+
+    Attributes:
+        condition: an expression over `CheckedRow.row_rel`. It may have subqueries.
+        kind: ``policy`` tests the new row before its constraints, so any column may still be NULL. ``conflict`` and
+            ``merge`` test the existing row that ON CONFLICT or MERGE is about to change. ``view`` tests the written row.
+        name: the view or the policy, for the error message. It is empty for the permissive policies together.
+    """
+
+    events: tuple[Event, ...]
+    condition: Expr
+    kind: Literal["policy", "conflict", "merge", "view"]
+    name: str = ""
+
+
+@immutable
 class CheckedRow:
     """The constraints that each new row of a table is tested against, over relation `row_rel`.
 
@@ -59,6 +76,7 @@ class CheckedRow:
     checks: tuple[tuple[str, Expr], ...]
     generated: tuple[tuple[int, Expr], ...] = ()
     firing: Firing | None = None
+    write_checks: tuple[WriteCheck, ...] = ()
 
     @property
     def is_view(self) -> bool:
@@ -154,7 +172,7 @@ Change = Insert | Update | Delete | Merge
 STATEMENT_FIELDS: Final[dict[type, tuple[str, ...]]] = {
     cls: tuple(one.name for one in fields(cls))
     for cls in (Insert, Update, Delete, Merge, MergeWhen, OnConflict, Returning)
-}
+} | {CheckedRow: ("write_checks",), WriteCheck: ("condition",)}
 
 
 def events_of(change: Change) -> tuple[Event, ...]:

@@ -8,8 +8,9 @@ from exdbsql.engine.txn.writes.conflicts import find_conflict, lock_proposed
 from exdbsql.engine.txn.writes.references import check_references
 from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
 from exdbsql.engine.txn.writes.statement import Statement
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.sqlstate import CARDINALITY_VIOLATION
+from exdbsql.schema.sqlstate import CARDINALITY_VIOLATION, INSUFFICIENT_PRIVILEGE, WITH_CHECK_OPTION_VIOLATION
 
 
 def merges_twice() -> NoReturn:
@@ -30,6 +31,17 @@ def conflicts_twice() -> NoReturn:
     )
 
 
+def write_check_violation(kind: str, name: str, table: str) -> NoReturn:
+    """Raise the error of a `WriteCheck`. It omits the row, whose columns may be hidden from the role."""
+    if kind == "view":
+        message = f'new row violates check option for view "{bare_name(name)}"'
+        raise ProgrammingError(message, sqlstate=WITH_CHECK_OPTION_VIOLATION)
+    row = "target row" if kind == "merge" else "new row"
+    policy = (f' "{name}"' if name else "") + ("" if kind == "policy" else " (USING expression)")
+    message = f'{row} violates row-level security policy{policy} for table "{bare_name(table)}"'
+    raise ProgrammingError(message, sqlstate=INSUFFICIENT_PRIVILEGE)
+
+
 _STEPS: Final = (
     lock_found,
     in_batches,
@@ -42,4 +54,6 @@ _STEPS: Final = (
     Statement,
 )
 
-NAMES: Final[dict[str, object]] = {one.__name__: one for one in (*_STEPS, merges_twice, conflicts_twice)}
+NAMES: Final[dict[str, object]] = {
+    one.__name__: one for one in (*_STEPS, merges_twice, conflicts_twice, write_check_violation)
+}
