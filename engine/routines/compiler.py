@@ -11,7 +11,6 @@ from itertools import count
 from typing import Any, Final
 
 from exdbsql.engine.query.binder.row_types import routine_type
-from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.query.runtime.routines import register_isolated_compiler
 from exdbsql.engine.routines import errors
@@ -94,7 +93,7 @@ def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> T
         "tg_when": trigger.timing,
         "tg_level": "ROW" if trigger.for_each_row else "STATEMENT",
         "tg_op": call.event,
-        "tg_relid": class_oid(trigger.relation),
+        "tg_relid": names.dictionary.oid_of.relation(trigger.relation),
         "tg_relname": table,
         "tg_table_name": table,
         "tg_table_schema": schema,

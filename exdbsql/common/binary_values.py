@@ -9,10 +9,10 @@ from struct import Struct
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from exdbsql.engine.query.catalog.oids import FIRST_USER_OID, type_oid
 from exdbsql.engine.query.functions.identifier_casts import routine_name, routine_oid
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.model.oids import FIRST_USER_OID, Oids
 from exdbsql.schema.types.binary_numbers import NUMBER_FORMS
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import OID, REGPROC, SqlType
@@ -78,12 +78,12 @@ def binary_codec(kind: SqlType, encoding: str = "utf-8") -> Codec:
 
 def _codec(kind: SqlType, encoding: str) -> Codec:
     if kind.element is not None:
-        element, oid = binary_codec(kind.element, encoding), type_oid(kind.element)
+        element, oid = binary_codec(kind.element, encoding), Oids({}).type(kind.element)
         return Codec(partial(_encode_array, element, oid), partial(_decode_array, element, oid))
     if kind.is_text or kind.is_enum or kind.name == "json" or (kind.definition and kind.definition.layout[0] == "S"):
         return Codec(lambda value: str(value).encode(encoding), partial(decode_text, encoding=encoding))
     if isinstance(kind, Composite):
-        fields = [(type_oid(one.declared), binary_codec(one.type, encoding)) for one in kind.members]
+        fields = [(Oids({}).type(one.declared), binary_codec(one.type, encoding)) for one in kind.members]
         return Codec(partial(_encode_composite, fields), partial(_decode_composite, fields))
     if kind.is_record:
         return Codec(partial(_encode_record, encoding), lambda data: kind.parse(""))
@@ -173,7 +173,7 @@ def _decode_composite(fields: list[tuple[int, Codec]], data: bytes) -> list[Any]
 
 @lru_cache(256)
 def _field_encoder(kind: SqlType, encoding: str) -> tuple[bytes, Callable[[Any], bytes]]:
-    return struct.pack("!I", type_oid(kind)), _codec(kind, encoding).encode
+    return struct.pack("!I", Oids({}).type(kind)), _codec(kind, encoding).encode
 
 
 def _decode_array(element: Codec, oid: int, data: bytes) -> Array:

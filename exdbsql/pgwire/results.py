@@ -8,10 +8,11 @@ from typing import Any, Final
 from exdbsql.common.binary_rows import encode_rows, field_encoder
 from exdbsql.common.binary_values import INT16, INT32, NULL, binary_codec
 from exdbsql.common.result import ColumnInfo, Row
-from exdbsql.engine.query.catalog.oids import type_modifier, type_oid
+from exdbsql.engine.query.catalog.oids import type_modifier
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.frontend import binary_flags
 from exdbsql.pgwire.row_batches import MANY_ROWS, Writer, row_writer
+from exdbsql.schema.model.oids import Oids
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
@@ -61,7 +62,7 @@ class RowFormat:
         fields = [INT16.pack(len(columns))]
         for column, is_binary in zip(columns, binary_flags(formats, len(columns), "columns"), strict=True):
             kind = column.sql_type or SqlType(column.type_name)
-            oid = kind.oid if isinstance(kind, CatalogType) else type_oid(kind)
+            oid = kind.oid if isinstance(kind, CatalogType) else Oids({}).type(kind)
             fields.append(backend.string(column.name, encoding))
             fields.append(_FIELD.pack(*(column.origin or (0, 0)), oid, _width(kind), type_modifier(kind), is_binary))
             self._encoders.append(binary_codec(kind, encoding).encode if is_binary else _text_encoder(kind, encoding))

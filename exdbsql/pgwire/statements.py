@@ -24,7 +24,6 @@ from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange
 from exdbsql.commands.syntax.select_into import read_select_into
 from exdbsql.common.binary_values import binary_codec, decode_text
 from exdbsql.common.result import Shape
-from exdbsql.engine.query.catalog.oids import type_oid
 from exdbsql.pgwire.backend import ResultTypeChanged
 from exdbsql.pgwire.frontend import binary_flags, bind_layout
 from exdbsql.schema import sqlstate as states
@@ -156,7 +155,9 @@ class ParsedStatement(Statement):
         self._used = len(inferred)
         inferred += [TEXT] * (len(oids) - len(inferred))
         self._types = [declared.get(n, kind) for n, kind in enumerate(inferred)]
-        self.oids = [oids[n] if n in declared else type_oid(kind) for n, kind in enumerate(inferred)]
+        self.oids = [
+            oids[n] if n in declared else session.dictionary.oid_of.type(kind) for n, kind in enumerate(inferred)
+        ]
         self.type_names = tuple(map(str, self._types))
         self._encoding, self._header, self.result_formats = "", b"", b""
         self._trailer: bytes | None = None
@@ -278,7 +279,7 @@ def _declared_type(oid: int, session: Session) -> SqlType:
     rows = (row_type(table) for table in names.dictionary.tables.values() if names.in_database(table.name))
     for element in chain(names.types.values(), rows):
         for kind in (element, array_of(element)):
-            if type_oid(kind) == oid:
+            if session.dictionary.oid_of.type(kind) == oid:
                 return kind
     raise ProgrammingError(f"type with OID {oid} does not exist", sqlstate=states.UNDEFINED_OBJECT)
 

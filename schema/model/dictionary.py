@@ -30,6 +30,7 @@ from exdbsql.schema.model.difference import SIDES, Definitions, Sides, differenc
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.layouts import NO_LAYOUTS, Layouts, layouts_from_wire, layouts_to_wire
 from exdbsql.schema.model.lookups import Lookup, Term
+from exdbsql.schema.model.oids import Oids
 from exdbsql.schema.model.parts import Entry, changed_entries, parts_of
 from exdbsql.schema.model.relation_names import RelationNames
 from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
@@ -188,6 +189,11 @@ class Dictionary:
     def all_types(self) -> Mapping[str, SqlType]:
         """The types and the row types, for parsing text that has stored names."""
         return Names(self, STORED_PATH).types
+
+    @property
+    def oid_of(self) -> Oids:
+        """The OIDs of the objects."""
+        return Oids(EMPTY_MAP)
 
     def table(self, name: str) -> Table:
         """The table called `name`. Raises ProgrammingError 42P01 if it does not exist."""

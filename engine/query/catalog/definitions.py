@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterator
 
 from exdbsql.engine.mvcc.index_methods import classes_of, find_class
-from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.schema.base.identifiers import quote_name, quote_names
 from exdbsql.schema.base.manifests import listing
@@ -36,7 +35,7 @@ def constraints(source: CatalogSource) -> Iterator[tuple[int, Table, Constraint]
     for table in source.tables.values():
         found: list[Constraint] = [*table.unique_keys, *table.checks, *table.foreign_keys]
         for constraint in found:
-            yield oids.constraint_oid(table.name, constraint.name), table, constraint
+            yield source.oid_of.constraint(table.name, constraint.name), table, constraint
 
 
 def domain_constraints(source: CatalogSource) -> Iterator[tuple[int, Table, Check]]:
@@ -44,7 +43,7 @@ def domain_constraints(source: CatalogSource) -> Iterator[tuple[int, Table, Chec
     for name, domain in source.domains.items():
         table = Table(0, name, TableKind.LOCAL, (Column("value", domain.base),))
         for check in domain.checks:
-            yield oids.constraint_oid(name, check.name), table, Check(*check)
+            yield source.oid_of.constraint(name, check.name), table, Check(*check)
 
 
 def column_expression(column: Column) -> str | None:

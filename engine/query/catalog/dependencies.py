@@ -13,6 +13,7 @@ from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
 from exdbsql.schema.changes.extension_uses import dependents
 from exdbsql.schema.changes.routine_uses import Use, called
+from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.references import code_references, referenced_relations
 from exdbsql.schema.model.routines import Routine
@@ -29,50 +30,54 @@ def _address(catalog: str, oid: int, column: int = 0) -> _Address:
     return oids.CATALOGS[catalog], oid, column
 
 
-def _relation(name: str, column: int = 0) -> _Address:
-    return _address("pg_class", oids.class_oid(name), column)
+def _relation(source: CatalogSource, name: str, column: int = 0) -> _Address:
+    return _address("pg_class", source.oid_of.relation(name), column)
 
 
 def _types(dependent: _Address, *used: int) -> _Edges:
-    return ((dependent, _address("pg_type", oid), "n") for oid in dict.fromkeys(used) if oid >= oids.FIRST_USER_OID)
+    return ((dependent, _address("pg_type", oid), "n") for oid in dict.fromkeys(used) if oid >= FIRST_USER_OID)
 
 
-def _calls(dependent: _Address, routines: Iterable[Routine]) -> _Edges:
-    return ((dependent, _address("pg_proc", oid), "n") for oid in sorted(set(map(oids.routine_oid, routines))))
+def _calls(source: CatalogSource, dependent: _Address, routines: Iterable[Routine]) -> _Edges:
+    return ((dependent, _address("pg_proc", oid), "n") for oid in sorted(set(map(source.oid_of.routine, routines))))
 
 
 def _of_relations(source: CatalogSource) -> _Edges:
     for name in (*source.tables, *source.views, *source.sequences):
-        yield _relation(name), _address("pg_namespace", source.namespace(name)), "n"
+        yield _relation(source, name), _address("pg_namespace", source.namespace(name)), "n"
     for name in (*source.tables, *source.views, *source.composites):
         for number, column in enumerate(source.columns(name), 1):
-            yield from _types(_relation(name, number), oids.type_oid(column.domain or column.type))
+            yield from _types(_relation(source, name, number), source.oid_of.type(column.domain or column.type))
     for name, index in source.indexes.items():
         if index.exclusion is not None:
-            constraint = _address("pg_constraint", oids.constraint_oid(index.table, name))
-            yield from ((constraint, _relation(index.table), "a"), (_relation(name), constraint, "i"))
+            constraint = _address("pg_constraint", source.oid_of.constraint(index.table, name))
+            yield from ((constraint, _relation(source, index.table), "a"), (_relation(source, name), constraint, "i"))
         elif name in source.dictionary.indexes:
-            yield _relation(name), _relation(index.table), "a"
+            yield _relation(source, name), _relation(source, index.table), "a"
     for name, sequence in source.sequences.items():
         if sequence.owned_by is not None and (table := source.dictionary.tables[sequence.owned_by[0]]).has_column(
             sequence.owned_by[1]
         ):
             at = table.column_index(sequence.owned_by[1])
-            yield _relation(name), _relation(table.name, at + 1), "i" if table.columns[at].identity else "a"
+            yield (
+                _relation(source, name),
+                _relation(source, table.name, at + 1),
+                "i" if table.columns[at].identity else "a",
+            )
 
 
 def _of_types(source: CatalogSource) -> _Edges:
     for name in source.types:
-        own, array = (_address("pg_type", oid) for oid in oids.user_type_oids(name))
+        own, array = (_address("pg_type", oid) for oid in source.oid_of.user_types(name))
         yield own, _address("pg_namespace", source.namespace(name)), "n"
         yield array, own, "i"
         if name in source.composites:
-            yield _relation(name), own, "i"
+            yield _relation(source, name), own, "i"
         if (domain := source.domains.get(name)) is not None:
-            yield from _types(own, oids.type_oid(domain.base))
+            yield from _types(own, source.oid_of.type(domain.base))
     for name in (*source.tables, *source.views):
-        own, array = (_address("pg_type", oid) for oid in oids.row_type_oids(name))
-        yield own, _relation(name), "i"
+        own, array = (_address("pg_type", oid) for oid in source.oid_of.row_types(name))
+        yield own, _relation(source, name), "i"
         yield array, own, "i"
 
 
@@ -80,33 +85,33 @@ def _of_defaults(source: CatalogSource) -> _Edges:
     for oid, table, column, text in defaults(source):
         yield _address("pg_attrdef", oid), _address("pg_class", table, column), "a"
         for sequence in sorted(referenced_relations(text)):
-            yield _address("pg_attrdef", oid), _relation(sequence), "n"
+            yield _address("pg_attrdef", oid), _relation(source, sequence), "n"
 
 
 def _of_constraints(source: CatalogSource) -> _Edges:
     for oid, domain, _ in domain_constraints(source):
-        yield _address("pg_constraint", oid), _address("pg_type", oids.oid_of("type", domain.name)), "a"
+        yield _address("pg_constraint", oid), _address("pg_type", source.oid_of.user_types(domain.name)[0]), "a"
     for oid, table, constraint in constraints(source):
         own = _address("pg_constraint", oid)
-        yield own, _relation(table.name), "a"
+        yield own, _relation(source, table.name), "a"
         if isinstance(constraint, UniqueKey):
-            yield _relation(constraint.name), own, "i"
+            yield _relation(source, constraint.name), own, "i"
         elif isinstance(constraint, ForeignKey) and (index := source.referenced_index(constraint)) is not None:
-            yield own, _relation(constraint.parent), "n"
-            yield own, _relation(index.name), "n"
+            yield own, _relation(source, constraint.parent), "n"
+            yield own, _relation(source, index.name), "n"
 
 
 def _of_queries(source: CatalogSource) -> _Edges:
     for name, query in source.queries.items():
-        rule = _address("pg_rewrite", oids.oid_of("rule", name))
-        yield rule, _relation(name), "i"
+        rule = _address("pg_rewrite", source.oid_of.rule(name))
+        yield rule, _relation(source, name), "i"
         for read in sorted(read_relations(query)):
             used = source.used_columns(query, read)
             for column in used or [0]:
-                yield rule, _relation(read, column), "n"
+                yield rule, _relation(source, read, column), "n"
             table = source.dictionary.tables.get(read)
             if table is not None and table.primary_key is not None and source.needs_primary_key(query, table):
-                yield rule, _address("pg_constraint", oids.constraint_oid(read, table.primary_key.name)), "n"
+                yield rule, _address("pg_constraint", source.oid_of.constraint(read, table.primary_key.name)), "n"
 
 
 def _of_routines(source: CatalogSource) -> _Edges:
@@ -119,7 +124,7 @@ def _of_routines(source: CatalogSource) -> _Edges:
         types = [routine.result, *(argument.type for argument in routine.arguments)]
         if routine.aggregation is not None:
             types.append(routine.aggregation.state_type)
-            yield from _calls(own, (f.routine for f in procedures.support_functions(one) if f and f.key))
+            yield from _calls(source, own, (f.routine for f in procedures.support_functions(one) if f and f.key))
         yield from _types(own, *(procedures.type_oid(one, text) for text in types))
 
 
@@ -129,12 +134,14 @@ def _of_triggers(source: CatalogSource) -> _Edges:
         if key is not None:
             yield own, _address("pg_constraint", constraint), "i"
             continue
-        yield own, _relation(trigger.relation), "a"
-        yield from ((own, _relation(trigger.relation, number), "n") for number in column_numbers(source, trigger))
-        yield from _calls(own, [function.routine] if function.key else [])
+        yield own, _relation(source, trigger.relation), "a"
+        yield from (
+            (own, _relation(source, trigger.relation, number), "n") for number in column_numbers(source, trigger)
+        )
+        yield from _calls(source, own, [function.routine] if function.key else [])
         if constraint:
             yield _address("pg_constraint", constraint), own, "i"
-            yield _address("pg_constraint", constraint), _relation(trigger.relation), "a"
+            yield _address("pg_constraint", constraint), _relation(source, trigger.relation), "a"
 
 
 def _of_texts(source: CatalogSource) -> _Edges:
@@ -145,13 +152,13 @@ def _of_texts(source: CatalogSource) -> _Edges:
         created = {name: index for name, index in sorted(source.indexes.items()) if name in known.indexes}
         for value in (created if part == "indexes" else source.listed(getattr(known, part))).values():
             for text in texts_of(part, value):
-                own = _holder(text)
-                yield from _calls(own, chain(*called(known, text, known.routines).values()))
+                own = _holder(source, text)
+                yield from _calls(source, own, chain(*called(known, text, known.routines).values()))
                 for reference in code_references(text.text) if part in ("routines", "triggers") else ():
                     if (stored := reference.stored(stored_names)) in known.types:
-                        yield from _types(own, oids.type_oid(known.types[stored]))
+                        yield from _types(own, source.oid_of.type(known.types[stored]))
                     elif stored_names.is_relation(stored):
-                        yield own, _relation(stored), "n"
+                        yield own, _relation(source, stored), "n"
 
 
 def used_by_routines(source: CatalogSource) -> list[tuple[int, int]]:
@@ -160,30 +167,30 @@ def used_by_routines(source: CatalogSource) -> list[tuple[int, int]]:
     return [(own[1], used[1]) for own, used, _ in edges if own[0] == oids.CATALOGS["pg_proc"]]
 
 
-def _holder(text: StoredText) -> _Address:
+def _holder(source: CatalogSource, text: StoredText) -> _Address:
     """The catalog row that holds a text."""
     _, place, owner, member = text
     match place:
         case "default" | "generated":
-            return _address("pg_attrdef", oids.oid_of("default", f"{owner.name}.{member}"))
+            return _address("pg_attrdef", source.oid_of.member("default", owner.name, member))
         case "check" | "domain check":
-            return _address("pg_constraint", oids.constraint_oid(owner.name, member))
+            return _address("pg_constraint", source.oid_of.constraint(owner.name, member))
         case "query":
-            return _address("pg_rewrite", oids.oid_of("rule", owner.name))
+            return _address("pg_rewrite", source.oid_of.rule(owner.name))
         case "index":
-            return _relation(owner.name)
+            return _relation(source, owner.name)
         case "domain default":
-            return _address("pg_type", oids.type_oid(owner))
+            return _address("pg_type", source.oid_of.type(owner))
         case "condition":
-            return _address("pg_trigger", oids.trigger_oid(owner.relation, owner.name))
-    return _address("pg_proc", oids.routine_oid(owner))
+            return _address("pg_trigger", source.oid_of.trigger(owner.relation, owner.name))
+    return _address("pg_proc", source.oid_of.routine(owner))
 
 
 def _of_extensions(source: CatalogSource) -> _Edges:
     """The members of each extension, and the objects that use it."""
     for extension in source.extensions:
         own = _address("pg_extension", oids.extension_oid(extension.manifest.name))
-        yield own, _address("pg_namespace", oids.namespace_oid(source.folders[extension.manifest])), "n"
+        yield own, _address("pg_namespace", source.namespace_oid(source.folders[extension.manifest])), "n"
         yield from ((_address(*member), own, "e") for member in members(source, extension.manifest))
         for use in dependents(source.dictionary, extension.name):
             yield _user(source, use), own, "n"
@@ -192,9 +199,9 @@ def _of_extensions(source: CatalogSource) -> _Edges:
 def _user(source: CatalogSource, use: Use) -> _Address:
     owner, place, member = use
     if place in ("column", "field"):
-        return _relation(owner.name, 1 + [one.name for one in source.columns(owner.name)].index(member))
+        return _relation(source, owner.name, 1 + [one.name for one in source.columns(owner.name)].index(member))
     like = {"domain": "domain default", "": "body" if isinstance(owner, Routine) else "condition"}
-    return _holder(StoredText("", like.get(place, place), owner, member))
+    return _holder(source, StoredText("", like.get(place, place), owner, member))
 
 
 def _dependencies(source: CatalogSource) -> Rows:

@@ -14,8 +14,9 @@ from typing import Any, Final
 from exdbsql.engine.query.catalog import oids
 from exdbsql.schema.base.identifiers import array_type_name
 from exdbsql.schema.base.preemption import yielding
-from exdbsql.schema.base.stored_names import bare_name, is_temporary_name
+from exdbsql.schema.base.stored_names import bare_name, is_temporary_name, split_name
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.oids import Oids
 from exdbsql.schema.model.parts import NO_PARTS, changed_entries, parts_of
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.collations import ICU_SUFFIX
@@ -34,13 +35,13 @@ class Trait(Enum):
 
 def directory_of(dictionary: Dictionary) -> Mapping[object, Sequence[str]]:
     """The stored names of at least the objects that each OID, name or trait belongs to."""
-    parts = parts_of(dictionary)
+    parts, oid_of = parts_of(dictionary), dictionary.oid_of
     seen, directory, room = dictionary.shared_cache.get("directory", (NO_PARTS, {}, 0))
     if room <= 0:
         seen, directory, room = NO_PARTS, {}, _SPARE_CHANGES + 10 * len(dictionary.tables)
     for part, name, former, value in yielding(changed_entries(seen, parts)):
         room -= former is not None
-        for key in () if value is None else _keys(part, name, value):
+        for key in () if value is None else _keys(oid_of, part, name, value):
             owner = value.table if part == "indexes" else name.name if part == "comments" else name
             if owner not in (owners := directory.setdefault(key, [])):
                 owners.append(owner)
@@ -49,48 +50,48 @@ def directory_of(dictionary: Dictionary) -> Mapping[object, Sequence[str]]:
     return found
 
 
-def _keys(part: str, name: Any, value: Any) -> Iterator[object]:
+def _keys(oid_of: Oids, part: str, name: Any, value: Any) -> Iterator[object]:
     if part in ("tables", "views", "sequences", "indexes", "types", "routines"):
-        yield from (bare_name(name), oids.class_oid(name))
+        yield from (bare_name(name), oid_of.relation(name))
         if is_temporary_name(name):
             yield Trait.TEMPORARY
     if part in ("tables", "views"):
-        yield from (array_type_name(bare_name(name)), *oids.row_type_oids(name))
+        yield from (array_type_name(bare_name(name)), *oid_of.row_types(name))
         if value.query is not None:
-            yield oids.oid_of("rule", name)
+            yield oid_of.rule(name)
             if ICU_SUFFIX in value.query:
                 yield Trait.COLLATED
     match part:
         case "tables":
-            yield from _table_keys(value)
+            yield from _table_keys(oid_of, value)
         case "indexes":
             if value.exclusion is not None:
-                yield oids.constraint_oid(value.table, name)
+                yield oid_of.constraint(value.table, name)
             if any(column.operator_class for column in value.columns):
                 yield Trait.CLASSED
         case "types":
-            yield from (array_type_name(bare_name(name)), *oids.user_type_oids(name))
+            yield from (array_type_name(bare_name(name)), *oid_of.user_types(name))
             for check in value.checks if isinstance(value, Domain) else ():
-                yield from (bare_name(check.name), oids.constraint_oid(name, check.name))
+                yield from (bare_name(check.name), oid_of.constraint(name, check.name))
         case "routines":
-            yield from map(oids.routine_oid, value)
+            yield from map(oid_of.routine, value)
         case "triggers":
             for one in value:
-                yield from (one.name, oids.trigger_oid(name, one.name), oids.constraint_oid(name, one.name))
+                yield from (one.name, oid_of.trigger(name, one.name), oid_of.constraint(name, one.name))
         case "comments" if name.kind == "SCHEMA":
-            yield oids.namespace_oid(bare_name(name.name))
+            yield oid_of.schema(split_name(name.name)[0], bare_name(name.name))
         case "comments" if name.kind == "DATABASE":
-            yield oids.database_oid(name.name)
+            yield oid_of.database(name.name)
 
 
-def _table_keys(table: Table) -> Iterator[object]:
+def _table_keys(oid_of: Oids, table: Table) -> Iterator[object]:
     for name in table.constraint_names:
-        yield from (bare_name(name), oids.constraint_oid(table.name, name))
-    yield from (oids.class_oid(key.name) for key in table.unique_keys)
+        yield from (bare_name(name), oid_of.constraint(table.name, name))
+    yield from (oid_of.relation(key.name) for key in table.unique_keys)
     for foreign in table.foreign_keys:
-        yield from oids.key_trigger_oids(oids.constraint_oid(table.name, foreign.name))
+        yield from oids.key_trigger_oids(oid_of.constraint(table.name, foreign.name))
     for column in table.columns:
         if column.default is not None or column.generated is not None:
-            yield oids.oid_of("default", f"{table.name}.{column.name}")
+            yield oid_of.member("default", table.name, column.name)
         if column.collation:
             yield Trait.COLLATED

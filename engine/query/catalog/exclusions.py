@@ -3,7 +3,6 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.definitions import index_part_sql, operator_class_sql
 from exdbsql.engine.query.catalog.member_names import operator_sql
 from exdbsql.engine.query.catalog.source import CatalogSource
@@ -17,7 +16,7 @@ def exclusions(source: CatalogSource) -> Iterator[tuple[int, IndexDef, Exclusion
     """Each constraint with its OID."""
     for index in source.indexes.values():
         if index.exclusion is not None:
-            yield oids.constraint_oid(index.table, index.name), index, index.exclusion
+            yield source.oid_of.constraint(index.table, index.name), index, index.exclusion
 
 
 def exclusion_definition(source: CatalogSource, index: IndexDef, pretty: bool) -> str:

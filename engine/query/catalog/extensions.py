@@ -9,6 +9,7 @@ from exdbsql.engine.query.functions.catalog_functions import EXTENSIONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
 from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.oids import NAMESPACES
 from exdbsql.schema.types.registry import TYPES
 
 
@@ -35,9 +36,9 @@ def search_dictionaries(source: CatalogSource) -> Iterator[tuple[int, str, Manif
 
 
 def _installed(source: CatalogSource) -> Rows:
-    yield oids.PLPGSQL_EXTENSION, "plpgsql", oids.OWNER, oids.NAMESPACES["pg_catalog"], False, "1.0", None, None
+    yield oids.PLPGSQL_EXTENSION, "plpgsql", oids.OWNER, NAMESPACES["pg_catalog"], False, "1.0", None, None
     for one in source.extensions:
-        name, namespace = one.manifest.name, oids.namespace_oid(source.folders[one.manifest])
+        name, namespace = one.manifest.name, source.namespace_oid(source.folders[one.manifest])
         owner = roles.owner_id(source.access, ObjectKey("extension", one.name))
         yield oids.extension_oid(name), name, owner, namespace, True, one.version, None, None
 

@@ -10,6 +10,7 @@ from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.directory import Trait
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.schema.base.manifests import Manifest, manifests
+from exdbsql.schema.model.oids import derived_oid
 from exdbsql.schema.model.table import PATTERN_CLASSES, IndexColumn, IndexDef
 from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
@@ -41,7 +42,7 @@ def _class_oid(one: OperatorClass) -> int:
     """The OID of a class. pg_dump ignores those of pg_catalog and of extensions, whatever their OIDs."""
     if one.method == "btree" and one.is_default:
         return oids.operator_class_oid(TYPES.by_name[one.type])
-    return oids.oid_of("opclass", f"{one.method}.{one.name}")
+    return derived_oid("opclass", f"{one.method}.{one.name}")
 
 
 def class_of_part(index: IndexDef, part: IndexColumn, t: SqlType) -> int:
@@ -49,7 +50,7 @@ def class_of_part(index: IndexDef, part: IndexColumn, t: SqlType) -> int:
     if index.method != "btree" and (found := find_class(index.method, part.operator_class, t)) is not None:
         return _class_oid(found)
     if part.operator_class in PATTERN_CLASSES and t.is_text:
-        return oids.oid_of("opclass", part.operator_class)
+        return derived_oid("opclass", part.operator_class)
     own = TYPES.by_name["anyarray" if t.is_array else "anyenum" if t.is_enum else "record" if t.is_record else t.name]
     return oids.operator_class_oid(own if _is_ordered(own) else TYPES.by_name["text"])
 
@@ -60,7 +61,7 @@ def _classes(source: CatalogSource) -> Iterator[ListedClass]:
         yield ListedClass(oid, "btree", name, oid, t.oid, True, source.registered_types[t])
     for name in PATTERN_CLASSES:
         t = TYPES.by_short_name["bpchar" if name.startswith("bpchar") else "text"]
-        yield ListedClass(oids.oid_of("opclass", name), "btree", name, oids.operator_class_oid(t), t.oid, False)
+        yield ListedClass(derived_oid("opclass", name), "btree", name, oids.operator_class_oid(t), t.oid, False)
     for folder in _folders_with_classes(source):
         for one in CLASSES if folder is None else classes_of(folder):
             oid, accepted = _class_oid(one), TYPES.by_name.get(one.type)
@@ -83,7 +84,7 @@ def listed_classes(source: CatalogSource) -> list[ListedClass]:
 def _class_rows(source: CatalogSource) -> list[tuple[object, ...]]:
     return [
         (
-            *(one.oid, oids.method_oid(one.method), one.name, oids.namespace_oid(source.folders[one.folder])),
+            *(one.oid, oids.method_oid(one.method), one.name, source.namespace_oid(source.folders[one.folder])),
             *(oids.OWNER, one.family, one.type_oid, one.is_default, 0),
         )
         for one in listed_classes(source)

@@ -59,7 +59,7 @@ class Lookups:
             return self._source.namespaces[parts[-1]]
         if parts[-1] in oids.CATALOGS and parts[:-1] in ((), ("pg_catalog",)):
             return oids.CATALOGS[parts[-1]]
-        if not self.relation(oid := oids.class_oid(self._names.relation(parts))):
+        if not self.relation(oid := self._source.oid_of.relation(self._names.relation(parts))):
             raise ProgrammingError(f'relation "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
         return oid
 
@@ -68,7 +68,7 @@ class Lookups:
         found = self._named_type(element)
         if found is not None and found[element != text]:
             return found[element != text]
-        return oids.type_oid(parse_declared_type(text, self._names.types))
+        return self._source.oid_of.type(parse_declared_type(text, self._names.types))
 
     def _named_type(self, text: str) -> tuple[int, int] | None:
         """The OIDs of the type with a ``pg_type.typname``, and of its array type."""
@@ -86,9 +86,9 @@ class Lookups:
                 pair = built_in.oid, built_in.array_oid
             elif schema != ["pg_catalog"] and "(" not in text.rpartition('"')[2]:
                 if (stored := self._names.type((*schema, own))) in known.types:
-                    pair = oids.user_type_oids(stored)
+                    pair = self._source.oid_of.user_types(stored)
                 elif (stored := self._names.relation((*schema, own))) in known.tables or stored in known.views:
-                    pair = oids.row_type_oids(stored)
+                    pair = self._source.oid_of.row_types(stored)
             if pair is not None:
                 return (pair[1], 0) if is_array else pair
         return None
@@ -155,7 +155,7 @@ class Lookups:
 
     def _index(self, relation: int | str) -> IndexDef | None:
         name = self.relation(relation)
-        return self._source.about(oids.class_oid(name)).indexes.get(name)
+        return self._source.about(self._source.oid_of.relation(name)).indexes.get(name)
 
     def format_type(self, oid: int | None, modifier: int | None) -> str | None:
         """A type as DDL writes it."""
@@ -190,7 +190,7 @@ class Lookups:
             if own == oid:
                 return exclusion_definition(self._source, index, pretty)
         for one in source.triggers:
-            if one.is_constraint and oid == oids.constraint_oid(one.relation, one.name):
+            if one.is_constraint and oid == self._source.oid_of.constraint(one.relation, one.name):
                 return "TRIGGER" + " DEFERRABLE" * one.is_deferrable + " INITIALLY DEFERRED" * one.is_initially_deferred
         return None
 
@@ -283,9 +283,9 @@ class Lookups:
     def pg_type_is_visible(self, oid: int) -> bool | None:
         """Whether the search path finds a type."""
         source = self._source.about(oid)
-        own = (self._names.is_visible(name) for name in source.types if oid in oids.user_type_oids(name))
+        own = (self._names.is_visible(name) for name in source.types if oid in self._source.oid_of.user_types(name))
         relations = (*source.tables, *source.views)
-        of_rows = (self._names.is_visible(name) for name in relations if oid in oids.row_type_oids(name))
+        of_rows = (self._names.is_visible(name) for name in relations if oid in self._source.oid_of.row_types(name))
         registered = (
             folder is None or not self._names.qualifier(folder, t.name)
             for t, folder in source.registered_types.items()
@@ -342,7 +342,7 @@ class Lookups:
         known = self._source.dictionary
         for name in {"", *known.databases}:
             if database in (
-                oids.database_oid(name),
+                self._source.oid_of.database(name),
                 name or self._names.path.default_database or transaction.database_name,
             ):
                 tables = [table for table in known.tables if split_name(table)[0] == name]

@@ -16,7 +16,7 @@ def descriptions_in(source: CatalogSource, catalog: str, type_name: Callable[[in
     """The description of each object of a catalog other than pg_type and pg_proc. Raises NotSupportedError."""
 
     def shown(name: str) -> str:
-        return type_name(TYPES.by_name[name].oid if name in TYPES.by_name else oids.type_oid(parse_type(name)))
+        return type_name(TYPES.by_name[name].oid if name in TYPES.by_name else source.oid_of.type(parse_type(name)))
 
     def qualified(schema: str, name: str) -> str:
         return name if schema == "pg_catalog" or schema in source.names.searched else f"{quote_name(schema)}.{name}"

@@ -5,7 +5,6 @@ from functools import cached_property
 from operator import eq
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.types import type_name
 from exdbsql.engine.query.functions.registry import RoutineKind, Signature
@@ -14,6 +13,7 @@ from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.oids import built_in_type_oid
 from exdbsql.schema.model.routines import Argument, Routine, Volatility
 from exdbsql.schema.model.search_path import split_identifiers
 
@@ -75,7 +75,9 @@ class Procedures:
         """The user-defined routines that the source lists."""
         source = self._source
         return [
-            Procedure(oids.routine_oid(one), source.schema(one.name), bare_name(one.name), one.kind[0], one, one.key)
+            Procedure(
+                source.oid_of.routine(one), source.schema(one.name), bare_name(one.name), one.kind[0], one, one.key
+            )
             for one in source.routines
         ]
 
@@ -107,7 +109,7 @@ class Procedures:
 
     def type_oid(self, one: Procedure, text: str) -> int:
         """The OID of a type in a routine's definition."""
-        return oids.built_in_type_oid(text) if one.key is None else oids.type_oid(self._source.routine_type(text))
+        return built_in_type_oid(text) if one.key is None else self._source.oid_of.type(self._source.routine_type(text))
 
     def input_oids(self, one: Procedure) -> list[int]:
         """The types that tell overloads apart."""

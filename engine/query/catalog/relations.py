@@ -8,7 +8,6 @@ from exdbsql.engine.query.catalog import oids, roles, sizes
 from exdbsql.engine.query.catalog.definitions import called_name, column_expression, constraints, domain_constraints
 from exdbsql.engine.query.catalog.exclusions import exclusions, operator_oids
 from exdbsql.engine.query.catalog.index_methods import class_of_part
-from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
 from exdbsql.engine.query.catalog.types import type_row
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
@@ -30,10 +29,10 @@ _ACTIONS: Final = {"NO ACTION": "a", "RESTRICT": "r", "CASCADE": "c", "SET NULL"
 def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, columns: int) -> dict[str, Any]:
     is_temporary = source.schema(name) == TEMPORARY_SCHEMA
     return row(
-        oid=class_oid(name), relname=bare_name(name), relnamespace=source.namespace(name),
-        reltype=oids.row_type_oids(name)[0] if kind in "rmv" else 0,
+        oid=source.oid_of.relation(name), relname=bare_name(name), relnamespace=source.namespace(name),
+        reltype=source.oid_of.row_types(name)[0] if kind in "rmv" else 0,
         relowner=roles.owner_id(source.access, key), relam=2 if kind in "rm" else 0,
-        relfilenode=class_oid(name), reltuples=-1.0, relpersistence="t" if is_temporary else "p", relkind=kind,
+        relfilenode=source.oid_of.relation(name), reltuples=-1.0, relpersistence="t" if is_temporary else "p", relkind=kind,
         relnatts=columns, relhasrules=kind in "vm", relispopulated=True, relhastriggers=name in source.triggered_relations,
         relreplident="d" if kind in "rm" else "n",
         relacl=None if kind == "i" else roles.acl_items(source.access, key),
@@ -65,7 +64,7 @@ def _classes(source: CatalogSource) -> Rows:
             reltuples=1.0, relpages=1
         )
     for name, made in source.composites.items():
-        own = row(reltype=oids.type_oid(made), relfilenode=0, relacl=None)
+        own = row(reltype=source.oid_of.type(made), relfilenode=0, relacl=None)
         yield _class_row(source, ObjectKey("type", name), name, "c", len(made.members)) | own
 
 
@@ -96,7 +95,7 @@ def _columns(source: CatalogSource, name: str) -> Iterable[Column]:
 def _attributes(source: CatalogSource) -> Rows:
     for oid, name in source.relations.items():
         for number, column in enumerate(_columns(source, name), 1):
-            t = type_row(source, oids.type_oid(column.domain or column.type))
+            t = type_row(source, source.oid_of.type(column.domain or column.type))
             yield row(
                 attrelid=oid, attname=column.name, atttypid=t["oid"], attstattarget=-1, attlen=t["typlen"],
                 attnum=number, attndims=int(column.type.is_array), attcacheoff=-1,
@@ -114,7 +113,7 @@ def defaults(source: CatalogSource) -> Iterator[tuple[int, int, int, str]]:
     for name, table in source.tables.items():
         for number, column in enumerate(table.columns, 1):
             if (text := column_expression(column)) is not None:
-                yield oids.oid_of("default", f"{name}.{column.name}"), class_oid(name), number, text
+                yield source.oid_of.member("default", name, column.name), source.oid_of.relation(name), number, text
 
 
 def _indexes(source: CatalogSource) -> Rows:
@@ -123,7 +122,7 @@ def _indexes(source: CatalogSource) -> Rows:
         key = next((key for key in table.unique_keys if key.name == name), None)
         types = [column.type for column in _index_columns(source, index)[: len(index.columns)]]
         yield row(
-            indexrelid=class_oid(name), indrelid=class_oid(table.name), indnatts=len(types) + len(index.include),
+            indexrelid=source.oid_of.relation(name), indrelid=source.oid_of.relation(table.name), indnatts=len(types) + len(index.include),
             indnkeyatts=len(types), indisunique=index.unique, indnullsnotdistinct=index.nulls_not_distinct,
             indisprimary=key is not None and key == table.declared_primary_key,
             indisexclusion=index.exclusion is not None, indimmediate=not (key or index.as_key()).deferrable,
@@ -156,24 +155,26 @@ def _constraint_row(source: CatalogSource, oid: int, owner: str, name: str) -> d
 
 def _constraints(source: CatalogSource) -> Rows:
     for oid, domain, check in domain_constraints(source):
-        own = row(contypid=oids.oid_of("type", domain.name), convalidated=check.is_valid, conbin=check.expression)
+        own = row(
+            contypid=source.oid_of.user_types(domain.name)[0], convalidated=check.is_valid, conbin=check.expression
+        )
         yield _constraint_row(source, oid, domain.name, check.name) | own
     for trigger in source.triggers:
         if trigger.is_constraint:
-            oid = oids.constraint_oid(trigger.relation, trigger.name)
+            oid = source.oid_of.constraint(trigger.relation, trigger.name)
             yield _constraint_row(source, oid, trigger.relation, trigger.name) | row(
-                contype="t", conrelid=class_oid(trigger.relation), condeferrable=trigger.is_deferrable,
+                contype="t", conrelid=source.oid_of.relation(trigger.relation), condeferrable=trigger.is_deferrable,
                 condeferred=trigger.is_initially_deferred, connoinherit=True,
             )  # fmt: skip
     for oid, excluding, exclusion in exclusions(source):
         yield _constraint_row(source, oid, excluding.table, excluding.name) | row(
-            contype="x", conrelid=class_oid(excluding.table), conindid=class_oid(excluding.name), connoinherit=True,
+            contype="x", conrelid=source.oid_of.relation(excluding.table), conindid=source.oid_of.relation(excluding.name), connoinherit=True,
             condeferrable=exclusion.deferrable, condeferred=exclusion.initially_deferred,
             conkey=_numbers(source.dictionary.tables[excluding.table], excluding.column_names),
             conexclop=array(operator_oids(source, excluding, exclusion)),
         )  # fmt: skip
     for oid, table, one in constraints(source):
-        common = _constraint_row(source, oid, table.name, one.name) | row(conrelid=class_oid(table.name))
+        common = _constraint_row(source, oid, table.name, one.name) | row(conrelid=source.oid_of.relation(table.name))
         if isinstance(one, Check):
             columns = _numbers(table, referenced_columns(one.expression))
             yield common | row(convalidated=one.is_valid, conkey=columns, conbin=one.expression)
@@ -181,12 +182,14 @@ def _constraints(source: CatalogSource) -> Rows:
         common |= row(condeferrable=one.deferrable, condeferred=one.initially_deferred, connoinherit=True)
         common |= row(conkey=_numbers(table, one.columns))
         if isinstance(one, UniqueKey):
-            yield common | row(contype="p" if one == table.declared_primary_key else "u", conindid=class_oid(one.name))
+            yield common | row(
+                contype="p" if one == table.declared_primary_key else "u", conindid=source.oid_of.relation(one.name)
+            )
             continue
         index = source.referenced_index(one)
         yield common | row(
-            contype="f", convalidated=one.is_valid, conindid=0 if index is None else class_oid(index.name),
-            confrelid=class_oid(one.parent), confupdtype=_ACTIONS[one.on_update.value],
+            contype="f", convalidated=one.is_valid, conindid=0 if index is None else source.oid_of.relation(index.name),
+            confrelid=source.oid_of.relation(one.parent), confupdtype=_ACTIONS[one.on_update.value],
             confdeltype=_ACTIONS[one.on_delete.value], confmatchtype="f" if one.match_full else "s",
             confkey=_numbers(source.dictionary.tables[one.parent], one.parent_columns),
             confdelsetcols=_numbers(table, one.on_delete_columns),
@@ -205,29 +208,31 @@ def _comments(source: CatalogSource) -> Mapping[CommentKey, str]:
 
 def descriptions(source: CatalogSource) -> dict[tuple[int, str, int], str]:
     """All comments, by the object's OID, its catalog and a column number."""
-    found = {(oids.namespace_oid("public"), "pg_namespace", 0): "standard public schema"}
+    found = {(source.namespace_oid("public"), "pg_namespace", 0): "standard public schema"}
     found |= {(oid, "pg_language", 0): text for oid, text in oids.LANGUAGES.values()}
     found[oids.PLPGSQL_EXTENSION, "pg_extension", 0] = oids.LANGUAGES["plpgsql"][1]
     found |= {
         (oids.extension_oid(e.manifest.name), "pg_extension", 0): e.comment for e in source.extensions if e.comment
     }
-    found |= {(oids.routine_oid(one), "pg_proc", 0): one.comment for one in source.routines if one.comment}
-    found |= {(oids.trigger_oid(t.relation, t.name), "pg_trigger", 0): t.comment for t in source.triggers if t.comment}
+    found |= {(source.oid_of.routine(one), "pg_proc", 0): one.comment for one in source.routines if one.comment}
+    found |= {
+        (source.oid_of.trigger(t.relation, t.name), "pg_trigger", 0): t.comment for t in source.triggers if t.comment
+    }
     for key, text in _comments(source).items():
         if key.kind == "DATABASE":
-            found[oids.database_oid(key.name), "pg_database", 0] = text
+            found[source.oid_of.database(key.name), "pg_database", 0] = text
         elif not source.names.in_database(key.name):
             continue
         elif key.kind == "SCHEMA":
-            found[oids.namespace_oid(bare_name(key.name)), "pg_namespace", 0] = text
+            found[source.namespace_oid(bare_name(key.name)), "pg_namespace", 0] = text
         elif key.kind == "CONSTRAINT":
-            found[oids.constraint_oid(key.name, key.part), "pg_constraint", 0] = text
+            found[source.oid_of.constraint(key.name, key.part), "pg_constraint", 0] = text
         elif key.kind in ("TYPE", "DOMAIN"):
-            found[oids.oid_of("type", key.name), "pg_type", 0] = text
+            found[source.oid_of.user_types(key.name)[0], "pg_type", 0] = text
         elif key.kind != "COLUMN":
-            found[class_oid(key.name), "pg_class", 0] = text
+            found[source.oid_of.relation(key.name), "pg_class", 0] = text
         elif key.part in (names := [column.name for column in source.columns(key.name)]):
-            found[class_oid(key.name), "pg_class", names.index(key.part) + 1] = text
+            found[source.oid_of.relation(key.name), "pg_class", names.index(key.part) + 1] = text
     return found
 
 
@@ -244,7 +249,16 @@ def _shared_descriptions(source: CatalogSource) -> Rows:
 
 def _sequences(source: CatalogSource) -> Rows:
     for name, s in source.sequences.items():
-        yield class_oid(name), oids.type_oid(s.type), s.start, s.increment, s.maximum, s.minimum, s.cache, s.cycle
+        yield (
+            source.oid_of.relation(name),
+            source.oid_of.type(s.type),
+            s.start,
+            s.increment,
+            s.maximum,
+            s.minimum,
+            s.cache,
+            s.cycle,
+        )
 
 
 def _namespaces(source: CatalogSource) -> Rows:
@@ -262,7 +276,7 @@ def _databases(source: CatalogSource) -> Rows:
     for name in sorted({"", *source.dictionary.databases}):
         key = ObjectKey("database", name)
         yield row(
-            oid=oids.database_oid(name), datname=source.database_name(name), datdba=roles.owner_id(source.access, key),
+            oid=source.oid_of.database(name), datname=source.database_name(name), datdba=roles.owner_id(source.access, key),
             encoding=6, datlocprovider="c", datallowconn=True, datconnlimit=-1, dattablespace=oids.TABLESPACE,
             datcollate="C", datctype="C", datacl=roles.acl_items(source.access, key),
         )  # fmt: skip
@@ -270,7 +284,7 @@ def _databases(source: CatalogSource) -> Rows:
 
 def _rules(source: CatalogSource) -> Rows:
     for name in source.queries:
-        yield oids.oid_of("rule", name), "_RETURN", class_oid(name), "1", "O", True, "<>", None
+        yield source.oid_of.rule(name), "_RETURN", source.oid_of.relation(name), "1", "O", True, "<>", None
 
 
 RELATIONS: Final = {

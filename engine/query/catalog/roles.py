@@ -11,6 +11,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, Access, Grant, ObjectKey, Role, initial_acl
+from exdbsql.schema.model.oids import derived_oid
 from exdbsql.schema.values.array import Array
 
 _LETTERS: Final = {
@@ -133,8 +134,8 @@ def _defaults(source: CatalogSource) -> Rows:
         if key.schema and not source.names.in_database(key.schema):
             continue
         schema = bare_name(key.schema)
-        scope = source.access.roles[key.role].id, oids.namespace_oid(schema) if schema else 0
-        yield oids.oid_of("default_acl", ".".join(key)), *scope, _DEFAULT_KINDS[key.kind], _items(grants)
+        scope = source.access.roles[key.role].id, source.namespace_oid(schema) if schema else 0
+        yield derived_oid("default_acl", ".".join(key)), *scope, _DEFAULT_KINDS[key.kind], _items(grants)
 
 
 def _settings(source: CatalogSource) -> Rows:

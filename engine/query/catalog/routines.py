@@ -5,12 +5,13 @@ from typing import Final
 
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.index_methods import ordered_types
-from exdbsql.engine.query.catalog.oids import LANGUAGES, OWNER, built_in_type_oid
+from exdbsql.engine.query.catalog.oids import LANGUAGES, OWNER
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
 from exdbsql.engine.query.functions.described import COMPARISONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
 from exdbsql.schema.model.access import language_key
+from exdbsql.schema.model.oids import built_in_type_oid
 
 _MODES: Final = {"in": "i", "out": "o", "inout": "b", "variadic": "v", "table": "t"}
 _MODIFICATIONS: Final = {"read_only": "r", "shareable": "s", "read_write": "w"}
@@ -39,7 +40,7 @@ def _procedures(source: CatalogSource) -> Rows:
         has_modes = one.key is not None and any(mode != "i" for mode in modes)
         defaults = [argument.default for argument in routine.arguments if argument.default]
         yield row(
-            oid=one.oid, proname=one.name, pronamespace=oids.namespace_oid(one.schema),
+            oid=one.oid, proname=one.name, pronamespace=source.namespace_oid(one.schema),
             proowner=roles.owner_id(source.access, one.key) if one.key else OWNER, prolang=LANGUAGES[one.language][0],
             procost=1.0 if one.kind == "a" else routine.cost, prorows=routine.rows,
             provariadic=_element_oid(source, one, inputs[-1]) if "v" in modes else 0, prokind=one.kind,
@@ -61,7 +62,7 @@ def _element_oid(source: CatalogSource, one: Procedure, variadic: int) -> int:
     if one.key is None:
         return variadic
     t = source.routine_type(one.routine.inputs[-1].type)
-    return oids.type_oid(t.element) if t.element else built_in_type_oid(_ELEMENTS.get(t.name, t.name))
+    return source.oid_of.type(t.element) if t.element else built_in_type_oid(_ELEMENTS.get(t.name, t.name))
 
 
 def _aggregates(source: CatalogSource) -> Rows:
@@ -87,7 +88,7 @@ def _operators(source: CatalogSource) -> Rows:
     for schema, oid, one in _signatures(source, RoutineKind.OPERATOR):
         *left, right = map(built_in_type_oid, one.args)
         yield row(
-            oid=oid, oprname=one.name, oprnamespace=oids.namespace_oid(schema), oprowner=OWNER,
+            oid=oid, oprname=one.name, oprnamespace=source.namespace_oid(schema), oprowner=OWNER,
             oprkind="b" if left else "l", oprcanhash=one.name == "=", oprleft=left[0] if left else 0, oprright=right,
             oprresult=built_in_type_oid(one.result),
             oprcom=known.get((_COMMUTATORS.get(one.name, ""), *one.args[::-1]), 0),
@@ -106,7 +107,7 @@ def _index_operators(source: CatalogSource) -> Rows:
 def _casts(source: CatalogSource) -> Rows:
     for oid, cast in (one for _, entries in source.entries for one in entries.numbered_casts):
         is_relabeling = cast.template == "{0}" and not cast.source.is_numeric and cast.source.name != "name"
-        types = oids.type_oid(cast.source), oids.type_oid(cast.target)
+        types = source.oid_of.type(cast.source), source.oid_of.type(cast.target)
         yield oid, *types, 0, cast.context.value, "b" if is_relabeling else "f"
 
 

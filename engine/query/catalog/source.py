@@ -5,7 +5,6 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import cache, cached_property
 from typing import Any, Final, NamedTuple, TypeVar
 
-from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.directory import Trait, directory_of
 from exdbsql.engine.query.functions.registry import REGISTRY, Entries, folder_of
 from exdbsql.schema.base.manifests import Manifest, manifests
@@ -64,6 +63,7 @@ class CatalogSource(ABC):
         self.names = names
         self.dictionary = names.dictionary
         self.access = names.dictionary.access
+        self.oid_of = names.dictionary.oid_of
         self.whole = self
         self.scope: frozenset[str] | None = None
         self.key: object = None
@@ -254,7 +254,7 @@ class CatalogSource(ABC):
     def relations(self) -> dict[int, str]:
         """The stored names of all relations, by OID."""
         names = (*self.tables, *self.views, *self.sequences, *self.indexes, *self.composites)
-        return {oids.class_oid(name): name for name in names}
+        return {self.oid_of.relation(name): name for name in names}
 
     @cached_property
     def namespaces(self) -> dict[str, int]:
@@ -263,7 +263,7 @@ class CatalogSource(ABC):
         temporary = any(map(is_temporary_name, (*some.tables, *some.views, *some.sequences)))
         temporary |= any(one.is_temporary for one in some.routines)
         names = ["pg_catalog", *self.names.schemas, "information_schema", *[TEMPORARY_SCHEMA] * temporary]
-        return {name: oids.namespace_oid(name) for name in names}
+        return {name: self.namespace_oid(name) for name in names}
 
     @cached_property
     def triggered_relations(self) -> set[str]:
@@ -284,7 +284,11 @@ class CatalogSource(ABC):
 
     def namespace(self, stored: str) -> int:
         """The OID of an object's schema."""
-        return oids.namespace_oid(self.schema(stored))
+        return self.namespace_oid(self.schema(stored))
+
+    def namespace_oid(self, name: str) -> int:
+        """The OID of a schema, given its own name."""
+        return self.oid_of.schema(self.names.path.database, name)
 
     def database_name(self, stored: str) -> object:
         """A database's name as the value of a row."""

@@ -7,7 +7,6 @@
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.schema.base.stored_names import bare_name
 
@@ -17,7 +16,7 @@ _INDEX: Final = "relid:o indexrelid:o schemaname:n relname:n indexrelname:n"
 
 
 def _named(source: CatalogSource, names: Iterable[str]) -> Iterator[tuple[Any, ...]]:
-    return ((class_oid(name), source.schema(name), bare_name(name)) for name in names)
+    return ((source.oid_of.relation(name), source.schema(name), bare_name(name)) for name in names)
 
 
 def _tables(source: CatalogSource) -> Iterator[tuple[Any, ...]]:
@@ -30,7 +29,13 @@ def _sequences(source: CatalogSource) -> Iterator[tuple[Any, ...]]:
 
 def _indexes(source: CatalogSource) -> Iterator[tuple[Any, ...]]:
     for name, index in source.indexes.items():
-        yield class_oid(index.table), class_oid(name), source.schema(name), bare_name(index.table), bare_name(name)
+        yield (
+            source.oid_of.relation(index.table),
+            source.oid_of.relation(name),
+            source.schema(name),
+            bare_name(index.table),
+            bare_name(name),
+        )
 
 
 def _views(pattern: str, key: str, objects: _Objects, counters: str) -> dict[str, SystemView]:

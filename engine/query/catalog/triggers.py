@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.catalog import oids
-from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
 from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_text
@@ -38,8 +37,8 @@ def user_triggers(source: CatalogSource, procedures: Procedures) -> Iterator[Lis
     """The triggers that CREATE TRIGGER made."""
     for one in source.triggers:
         (function,) = (p for p in procedures.named(_function_name(source, one)) if not p.routine.inputs)
-        constraint = oids.constraint_oid(one.relation, one.name) if one.is_constraint else 0
-        yield ListedTrigger(oids.trigger_oid(one.relation, one.name), one, function, constraint)
+        constraint = source.oid_of.constraint(one.relation, one.name) if one.is_constraint else 0
+        yield ListedTrigger(source.oid_of.trigger(one.relation, one.name), one, function, constraint)
 
 
 def _function_name(source: CatalogSource, trigger: Trigger) -> tuple[str, str]:
@@ -58,7 +57,7 @@ def all_triggers(source: CatalogSource, procedures: Procedures) -> Iterator[List
 def _internal_triggers(
     source: CatalogSource, procedures: Procedures, table: Table, key: ForeignKey
 ) -> Iterator[ListedTrigger]:
-    constraint = oids.constraint_oid(table.name, key.name)
+    constraint = source.oid_of.constraint(table.name, key.name)
     parts: tuple[tuple[Event, ReferentialAction | None], ...] = (
         ("DELETE", key.on_delete), ("UPDATE", key.on_update), ("INSERT", None), ("UPDATE", None),
     )  # fmt: skip
@@ -113,10 +112,10 @@ def _triggers(source: CatalogSource) -> Rows:
     for oid, one, function, constraint, key, other in all_triggers(source, Procedures(source)):
         index = key and source.referenced_index(key)
         yield row(
-            oid=oid, tgrelid=class_oid(one.relation), tgname=one.name, tgfoid=function.oid,
+            oid=oid, tgrelid=source.oid_of.relation(one.relation), tgname=one.name, tgfoid=function.oid,
             tgtype=one.for_each_row + _TIMING_BITS[one.timing] + sum(_EVENT_BITS[event] for event in one.events),
-            tgenabled=one.firing[0].upper(), tgisinternal=key is not None, tgconstrrelid=class_oid(other) if key else 0,
-            tgconstrindid=class_oid(index.name) if index else 0, tgconstraint=constraint,
+            tgenabled=one.firing[0].upper(), tgisinternal=key is not None, tgconstrrelid=source.oid_of.relation(other) if key else 0,
+            tgconstrindid=source.oid_of.relation(index.name) if index else 0, tgconstraint=constraint,
             tgdeferrable=one.is_deferrable, tginitdeferred=one.is_initially_deferred, tgnargs=len(one.arguments),
             tgattr=array(column_numbers(source, one)), tgargs="".join(f"{text}\0" for text in one.arguments).encode(),
             tgqual=one.condition, tgoldtable=one.old_table, tgnewtable=one.new_table,

@@ -12,6 +12,7 @@ from exdbsql.schema.base.identifiers import array_type_name
 from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.table import Column
 from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
@@ -42,31 +43,33 @@ def _with_array(t: TypeDefinition, **more: Any) -> list[dict[str, Any]]:
 
 def _row_types(source: CatalogSource) -> Iterator[dict[str, Any]]:
     for name in (*source.tables, *source.views):
-        t = TypeDefinition(name, bare_name(name), *oids.row_type_oids(name), -1, "Cdx", io_prefix="record_")
+        t = TypeDefinition(name, bare_name(name), *source.oid_of.row_types(name), -1, "Cdx", io_prefix="record_")
         owner = roles.owner_id(source.access, ObjectKey("view" if name in source.views else "table", name))
-        yield from _with_array(t, typnamespace=source.namespace(name), typowner=owner, typrelid=oids.class_oid(name))
+        yield from _with_array(
+            t, typnamespace=source.namespace(name), typowner=owner, typrelid=source.oid_of.relation(name)
+        )
 
 
 def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
     """The rows of pg_type."""
     found = []
     for t, folder in source.registered_types.items():
-        found += _with_array(t, typnamespace=oids.namespace_oid(source.folders[folder]))
+        found += _with_array(t, typnamespace=source.namespace_oid(source.folders[folder]))
     for name in source.types:
         key = ObjectKey("type", name)
-        t = TypeDefinition(name, bare_name(name), *oids.user_type_oids(name), 4, "Eip", io_prefix="enum_")
+        t = TypeDefinition(name, bare_name(name), *source.oid_of.user_types(name), 4, "Eip", io_prefix="enum_")
         if name in source.composites:
             t = replace(t, length=-1, layout="Cdx", io_prefix="record_")
         found += _with_array(
-            t, typrelid=oids.class_oid(name) if name in source.composites else 0, typnamespace=source.namespace(name), typowner=roles.owner_id(source.access, key),
+            t, typrelid=source.oid_of.relation(name) if name in source.composites else 0, typnamespace=source.namespace(name), typowner=roles.owner_id(source.access, key),
             typacl=roles.acl_items(source.access, key),
         )  # fmt: skip
     found += _row_types(source)
     by_oid = {one["oid"]: one for one in found}
     for domain in source.domains.values():
-        base = by_oid.get(oids.type_oid(domain.base)) or type_row(source, oids.type_oid(domain.base))
+        base = by_oid.get(source.oid_of.type(domain.base)) or type_row(source, source.oid_of.type(domain.base))
         default = column_expression(Column("value", domain.base, default=domain.default))
-        by_oid[oids.type_oid(domain)].update(
+        by_oid[source.oid_of.type(domain)].update(
             {key: base[key] for key in ("typlen", "typbyval", "typcategory", "typalign", "typstorage", "typcollation")},
             typtype="d", typinput="domain_in", typreceive="domain_recv", typoutput=base["typoutput"],
             typsend=base["typsend"], typbasetype=base["oid"], typtypmod=oids.type_modifier(domain.base),
@@ -96,8 +99,8 @@ def type_name(source: CatalogSource, oid: int) -> str | None:
 
 def _type_names(source: CatalogSource) -> dict[int, str]:
     named = [(_shown(source, t, folder), t.oid, t.array_oid) for t, folder in source.registered_types.items()]
-    named += [(source.names.shown(name), *oids.user_type_oids(name)) for name in source.types]
-    named += [(source.names.shown(name), *oids.row_type_oids(name)) for name in (*source.tables, *source.views)]
+    named += [(source.names.shown(name), *source.oid_of.user_types(name)) for name in source.types]
+    named += [(source.names.shown(name), *source.oid_of.row_types(name)) for name in (*source.tables, *source.views)]
     return {oid: name for name, oid, _ in named} | {array: f"{name}[]" for name, _, array in named if array}
 
 
@@ -108,7 +111,7 @@ def format_type(source: CatalogSource, oid: int | None, modifier: int | None) ->
     if (name := type_name(source, oid)) is None:
         return "???" if oid else "-"
     shown = base = name.removesuffix("[]")
-    definition = TYPES.by_oid(oid) if oid < oids.FIRST_USER_OID else None
+    definition = TYPES.by_oid(oid) if oid < FIRST_USER_OID else None
     if modifier is None or definition is None:
         return name
     if definition.modifier is not None:
@@ -138,7 +141,7 @@ def _ranges(source: CatalogSource) -> Rows:
 def _labels(source: CatalogSource) -> Rows:
     for name, t in source.types.items():
         for place, label in enumerate(t.labels or (), 1):
-            yield oids.oid_of("label", f"{name}.{label}"), oids.oid_of("type", name), float(place), label
+            yield source.oid_of.member("label", name, label), source.oid_of.user_types(name)[0], float(place), label
 
 
 def _collations(source: CatalogSource) -> Rows:

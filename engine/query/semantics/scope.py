@@ -10,7 +10,6 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import AggregateCall, Origin
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -18,6 +17,7 @@ from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
+from exdbsql.schema.model.oids import Oids
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType
@@ -74,10 +74,10 @@ class Source:
             self.on_read()
         return self.implicit_column(index)
 
-    def origin(self, index: int) -> Origin | None:
+    def origin(self, index: int, oid_of: Oids) -> Origin | None:
         """The column of a table or view that a column repeats."""
         if self.table is not None:
-            return (class_oid(self.table.name), index + 1) if index < len(self.table.columns) else None
+            return (oid_of.relation(self.table.name), index + 1) if index < len(self.table.columns) else None
         return self.origins[index] if index < len(self.origins) else None
 
     def implicit_column(self, index: int) -> Column:
@@ -220,7 +220,11 @@ class Scope:
             for scope in self.outwards():
                 for source in scope.relations:
                     if source.rel == expr.rel and expr.index < len(source.types):
-                        return source.origin(expr.index) if source.types[expr.index] == expr.type else None
+                        return (
+                            source.origin(expr.index, self.context.dictionary.oid_of)
+                            if source.types[expr.index] == expr.type
+                            else None
+                        )
         return None
 
     def has_column(self, name: str) -> bool:

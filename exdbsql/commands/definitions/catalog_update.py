@@ -6,7 +6,6 @@ DDL on the tables of the selected constraints.
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.syntax.control import InvalidateConstraints
-from exdbsql.engine.query.catalog.oids import constraint_oid
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.lock_modes import SHARE_UPDATE_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import NotSupportedError
@@ -22,7 +21,7 @@ def invalidate_constraints(session: CommandSession, database: CommandDatabase, s
     steps: dict[int, AlterTable] = {}
     for table in session.dictionary.tables.values():
         names = [key.name for key in table.foreign_keys] + [check.name for check in table.checks]
-        if names := [name for name in names if constraint_oid(table.name, name) in selected]:
+        if names := [name for name in names if session.dictionary.oid_of.constraint(table.name, name) in selected]:
             steps[table.id] = AlterTable(table.name, tuple(ValidateConstraint(name, is_valid=False) for name in names))
     if sum(len(step.actions) for step in steps.values()) < len(selected):
         raise NotSupportedError("only the foreign keys and checks of tables can be marked as not validated")

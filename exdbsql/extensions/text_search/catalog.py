@@ -3,10 +3,11 @@
 from typing import Final
 
 from exdbsql.engine.query.catalog.extensions import search_dictionaries
-from exdbsql.engine.query.catalog.oids import NAMESPACES, OWNER, namespace_oid
+from exdbsql.engine.query.catalog.oids import OWNER
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.extensions.text_search.configurations import CONFIGURATIONS, DICTIONARIES, stop_words
 from exdbsql.extensions.text_search.inspection import PARSER_OID
+from exdbsql.schema.model.oids import NAMESPACES
 
 _SCHEMA: Final = NAMESPACES["pg_catalog"]
 _SIMPLE: Final = 3727
@@ -20,14 +21,14 @@ def _dictionaries(source: CatalogSource) -> Rows:
             options = f"{options}, stopwords = '{one.language}'"
         yield one.oid, one.name, _SCHEMA, OWNER, _SNOWBALL if one.language else _SIMPLE, options
     for oid, name, folder in search_dictionaries(source):
-        yield oid, name, namespace_oid(source.folders[folder]), OWNER, oid, f"rules = '{name}'"
+        yield oid, name, source.namespace_oid(source.folders[folder]), OWNER, oid, f"rules = '{name}'"
 
 
 def _templates(source: CatalogSource) -> Rows:
     for oid, name in ((_SIMPLE, "simple"), (_SNOWBALL, "snowball")):
         yield oid, name, _SCHEMA, f"d{name}_init", f"d{name}_lexize"
     for oid, name, folder in search_dictionaries(source):
-        yield oid, name, namespace_oid(source.folders[folder]), f"{name}_init", f"{name}_lexize"
+        yield oid, name, source.namespace_oid(source.folders[folder]), f"{name}_init", f"{name}_lexize"
 
 
 def _mappings(source: CatalogSource) -> Rows:

@@ -7,7 +7,6 @@ from time import monotonic, perf_counter, sleep, time
 from typing import Final
 
 from exdbsql.common.interface import FAILED, OPEN
-from exdbsql.engine.query.catalog.oids import database_oid
 from exdbsql.monitoring.query_text import HIDDEN, normalize, without_secrets
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.preemption import blocking, give_way
@@ -66,7 +65,7 @@ class Activity:
     def _describe(self, other: Session) -> dict[str, object]:
         access, login = self._session.dictionary.access, other.login_name
         public: dict[str, object] = {
-            "datid": database_oid(other.path.database),
+            "datid": self._session.dictionary.oid_of.database(other.path.database),
             "datname": other.database_name,
             "pid": other.pid,
             "usesysid": access.roles[login].id if login in access.roles else None,

@@ -4,7 +4,6 @@ from datetime import UTC, datetime
 from typing import Final
 
 from exdbsql.cluster.locks.table import ALL, LockInfo, LockRequest, Space
-from exdbsql.engine.query.catalog.oids import class_oid, database_oid
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.session.session import SessionRegistry
 
@@ -45,7 +44,7 @@ def lock_status(database: SessionRegistry) -> list[dict[str, object]]:
         awaited = None if lock.granted else session.coordination.awaited
         row: dict[str, object] = {
             "locktype": lock_type(lock.space),
-            "database": database_oid(session.coordination.database_name),
+            "database": database.engine.dictionary.oid_of.database(session.coordination.database_name),
             "pid": session.pid,
             "mode": modes.NAMES.get(lock.mode, "ShareLock" if lock.mode == modes.AWAIT_WRITERS else "ExclusiveLock"),
             "granted": lock.granted,
@@ -61,7 +60,7 @@ def lock_status(database: SessionRegistry) -> list[dict[str, object]]:
             row |= {"classid": high % 2**32, "objid": low % 2**32, "objsubid": len(lock.key)}
         if isinstance(table_id, int):
             relation = database.engine.tables_by_id.get(table_id) or database.engine.dictionary.sequence_by_id(table_id)
-            row["relation"] = None if relation is None else class_oid(relation.name)
+            row["relation"] = None if relation is None else database.engine.dictionary.oid_of.relation(relation.name)
         rows[tuple(row.items())] = row
     return list(rows.values())
 

@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from datetime import UTC, datetime
 
-from exdbsql.engine.query.catalog.oids import class_oid, database_oid
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
 from exdbsql.schema.base.stored_names import split_name
@@ -61,7 +60,7 @@ class StatisticsViews:
                 is_visible = may_read_statements(access, self._user, key.role_id)
                 yield usage.columns() | {
                     "userid": key.role_id,
-                    "dbid": database_oid(key.database),
+                    "dbid": self._database.engine.dictionary.oid_of.database(key.database),
                     "toplevel": True,
                     "queryid": key.query_id if is_visible else None,
                     "query": None if not show_text else usage.query if is_visible else HIDDEN,
@@ -77,7 +76,11 @@ class StatisticsViews:
         self._session.require_superuser("reset the statement statistics")
         statements = self._statistics.statements
         if role_id or database_id or query_id:
-            keys = [key for key in statements.entries() if database_id in (0, database_oid(key.database))]
+            keys = [
+                key
+                for key in statements.entries()
+                if database_id in (0, self._database.engine.dictionary.oid_of.database(key.database))
+            ]
             statements.remove([key for key in keys if role_id in (0, key.role_id) and query_id in (0, key.query_id)])
         else:
             statements.reset()
@@ -88,7 +91,7 @@ class StatisticsViews:
         for name in sorted({"", *self._database.engine.dictionary.databases}):
             counters = self._statistics.counters_of(name)
             yield {
-                "datid": database_oid(name),
+                "datid": self._database.engine.dictionary.oid_of.database(name),
                 "datname": name or self._database.name,
                 "numbackends": len(self._database.sessions_in(name)),
                 "xact_commit": counters.commits,
@@ -104,7 +107,11 @@ class StatisticsViews:
         for store in list(engine.tables.values()):
             database, schema, name = split_name(store.name)
             if database == self._session.path.database:
-                row: dict[str, object] = {"relid": class_oid(store.name), "schemaname": schema, "relname": name}
+                row: dict[str, object] = {
+                    "relid": self._database.engine.dictionary.oid_of.relation(store.name),
+                    "schemaname": schema,
+                    "relname": name,
+                }
                 if engine.dictionary.access.allows(self._user, ObjectKey("table", store.name), "SELECT"):
                     conflicts = self._statistics.conflicts.get(store.definition.id, 0)
                     row |= {"n_live_tup": store.count(), "n_dead_tup": store.version_count(), "conflicts": conflicts}

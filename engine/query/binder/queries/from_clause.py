@@ -12,7 +12,7 @@ from exdbsql.engine.query.binder.routines.variables import transition_table
 from exdbsql.engine.query.binder.row_types import type_of_view
 from exdbsql.engine.query.binder.system.system_columns import needs_row_ids, scan_of
 from exdbsql.engine.query.binder.system.system_relations import system_relation
-from exdbsql.engine.query.catalog.oids import CATALOGS, class_oid
+from exdbsql.engine.query.catalog.oids import CATALOGS
 from exdbsql.engine.query.functions.session_functions import FUNCTION_VIEWS
 from exdbsql.engine.query.ir.plan import (
     Derived,
@@ -137,7 +137,10 @@ class FromBinder:
             columns[i] = OutputColumn(name, column.type, column.nullable)
         source = self.add(node, alias, rel, columns)
         source.row_type = type_of_view(view, columns)
-        source.schemas, source.origins = schemas_of(view), _own_columns(class_oid(view.name), source)
+        source.schemas, source.origins = (
+            schemas_of(view),
+            _own_columns(self.context.dictionary.oid_of.relation(view.name), source),
+        )
         is_barrier = (view.name, "security_barrier") in self.context.dictionary.access.view_options
         return Derived(rel, plan, alias, len(output_columns(plan)), is_barrier=is_barrier)
 

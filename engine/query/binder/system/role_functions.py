@@ -10,6 +10,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey, language_key
+from exdbsql.schema.model.oids import NAMESPACES
 from exdbsql.schema.model.search_path import Names, split_identifiers
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import NAME
@@ -89,7 +90,9 @@ class PrivilegeInquiry:
     def _object(self, target: str | int) -> ObjectKey | None:
         if self._kind == "database":
             known = self._dictionary.databases
-            return ObjectKey("database", next((one for one in known if target in (one, oids.database_oid(one))), ""))
+            return ObjectKey(
+                "database", next((one for one in known if target in (one, self._dictionary.oid_of.database(one))), "")
+            )
         if self._kind == "language":
             name = next((one for one, (oid, _) in oids.LANGUAGES.items() if target in (one, oid)), None)
             if name is None and isinstance(target, str):
@@ -97,7 +100,11 @@ class PrivilegeInquiry:
             return None if name is None else language_key(self._names.path.database, name)
         if self._kind == "schema":
             name = next(
-                (one for one in (*oids.NAMESPACES, *self._names.schemas) if target in (one, oids.namespace_oid(one))),
+                (
+                    one
+                    for one in (*NAMESPACES, *self._names.schemas)
+                    if target in (one, self._dictionary.oid_of.schema(self._names.path.database, one))
+                ),
                 None,
             )
             if name is None and isinstance(target, str):

@@ -48,10 +48,10 @@ def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel
         return None
     columns: Sequence[tuple[str, SqlType]]
     if table is not None:
-        oid, read = oids.class_oid(stored), _unpopulated_reader(context.table(node).name)
+        oid, read = context.dictionary.oid_of.relation(stored), _unpopulated_reader(context.table(node).name)
         columns = [(column.name, column.type) for column in table.columns]
     elif stored in dictionary.sequences:
-        oid, read = oids.class_oid(stored), _sequence_reader(context, stored)
+        oid, read = context.dictionary.oid_of.relation(stored), _sequence_reader(context, stored)
         columns = [(column.name, column.type) for column in SEQUENCE_COLUMNS]
     elif (view := find_system_view(schema, parts[-1])) is not None:
         oid = oids.CATALOGS.get(parts[-1], 0)
@@ -84,12 +84,12 @@ def _unpopulated_reader(name: str) -> _Reader:
 
 
 def _sequence_reader(context: StatementContext, name: str) -> _Reader:
-    sequence = context.dictionary.sequences[name]
+    sequence, oid = context.dictionary.sequences[name], context.dictionary.oid_of.relation(name)
     context.requirements.append(Requirement(ObjectKey("sequence", name), "SELECT"))
 
     def read(transaction: Any) -> list[tuple[Any, ...]]:
         value, is_called = transaction.sequences.position(sequence)
-        return [(value, 0, is_called, oids.class_oid(name))]
+        return [(value, 0, is_called, oid)]
 
     return read
 
@@ -112,8 +112,11 @@ def _table_oid(context: StatementContext, source: Source, node: syntax.ColumnRef
     # The value depends on a column, so that it is NULL where an outer join found no row.
     required = [i for i, column in enumerate(table.columns) if is_required(table, column)]
     if required:
-        arguments = Const(OID, False, oids.class_oid(table.name)), source.implicit_column(required[0])
+        arguments = (
+            Const(OID, False, context.dictionary.oid_of.relation(table.name)),
+            source.implicit_column(required[0]),
+        )
         return Call(OID, source.optional, "tableoid", "({0}, {1})[0]", arguments)
     if source.optional:
         raise context.unsupported(node, "tableoid of an outer-joined table without a NOT NULL column")
-    return Const(OID, False, oids.class_oid(table.name))
+    return Const(OID, False, context.dictionary.oid_of.relation(table.name))

@@ -7,13 +7,13 @@ import pytest
 import exdbsql
 from exdbsql.engine.query import rules
 from exdbsql.engine.query.catalog import source
-from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.catalog.readers import KEYS
+from exdbsql.schema.model.oids import derived_oid
 from tests.executed_lines import lines_of
 from tests.sql_scripts import run_script
 
 TEXT = (Path(__file__).parent / "introspection.sql").read_text(encoding="utf-8")
-QUERIES = TEXT.replace("{item}", str(class_oid("item"))).split(";\n")
+QUERIES = TEXT.replace("{item}", str(derived_oid("class", "item"))).split(";\n")
 SCHEMA = """
 CREATE SCHEMA other; COMMENT ON SCHEMA other IS 'schema';
 CREATE TYPE mood AS ENUM ('ok'); CREATE TYPE pair AS (a int, m mood); COMMENT ON TYPE mood IS 'type';
