@@ -71,6 +71,7 @@ from exdbsql.schema.model.ddl_statements import (
     TriggerStatement,
 )
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.optional_parts import SESSION_PARTS
 from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.stored_calls import calls_in
@@ -238,7 +239,7 @@ def _beside_permanent(before: PrivateCatalog, statement: DdlStatement, below: Di
         compiler().check_view(statement.view, made)
         view = replace(statement.view, query=resolver().resolved_query(statement.view.query, made))
         made = replace(made, views=made.views.set(view.name, view))
-    parts = ("routines", "triggers", "views", "objects", "view_options", "comments")
+    parts = ("routines", "triggers", "views", "objects", "view_options", "comments", *SESSION_PARTS)
     values = {
         (part, key): new for part, key, _, new in changed_entries(parts_of(seen), parts_of(made)) if part in parts
     }

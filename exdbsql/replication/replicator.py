@@ -61,6 +61,7 @@ from exdbsql.replication.state_machine import (
     with_notifications,
 )
 from exdbsql.replication.unshipped_rows import Receivers
+from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.errors import (
     ClusterError,
     CommitOutcomeUnknownError,
@@ -68,6 +69,8 @@ from exdbsql.schema.errors import (
     NoQuorumError,
 )
 from exdbsql.schema.model.changed_objects import changed_tables
+from exdbsql.schema.model.optional_parts import described_entry
+from exdbsql.schema.model.parts import changed_optional_entries
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types import codec
 
@@ -521,6 +524,8 @@ class Replication:
             new and new.has_parameters for _, new in changed_tables(catalog.base, catalog.dictionary)
         ):
             self.node.require_level(LEVEL_3_DDL, "the on_conflict or storage parameter of a table")
+        if catalog is not None and (entries := changed_optional_entries(catalog.base, catalog.dictionary)):
+            self.node.require_level(LEVEL_3_DDL, without_prefixes(described_entry(*entries[0])))
         self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
 
     def prefer_level(self, level: int) -> None:

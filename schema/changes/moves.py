@@ -9,6 +9,7 @@ from exdbsql.schema.changes.routine_renames import with_followed_names
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
 from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.entry_wire import key_to_wire
+from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.references import with_moved_names
 from exdbsql.schema.model.relation_names import TakenNames
@@ -33,6 +34,8 @@ _AFFECTED: Final = {
 }
 """For each kind of name, the parts that hold it and the terms by which entries refer to it."""
 
+_FOLLOWING_LATER: Final = ("routines", "triggers", *(name for name, part in OPTIONAL_PARTS.items() if not part.moved))
+
 
 def moved(dictionary: "Dictionary", **renames: Mapping[str, str]) -> "Dictionary":
     """The dictionary with new stored names. The keywords are relation, type, schema, database and extension."""
@@ -56,7 +59,7 @@ def _affected(dictionary: "Dictionary", renames: Mapping[str, Mapping[str, str]]
         parts, words = _AFFECTED[kind]
         found |= {(part, name) for name in names for part in parts if value_of(dictionary, part, name) is not None}
         found |= dictionary.dependents(*((word, name) for name in names for word in words))
-    return {entry for entry in found if entry[0] not in ("routines", "triggers")}
+    return {entry for entry in found if entry[0] not in _FOLLOWING_LATER}
 
 
 class _Move:
@@ -85,6 +88,8 @@ class _Move:
                 value = value._replace(name=key, schema=self.name(value.schema, "schema"))
             case "schemas" | "databases":
                 key = self.name(key, part[:-1])
+            case _ if part in OPTIONAL_PARTS and (move := OPTIONAL_PARTS[part].moved):
+                key, value = move(key, value, self.name)
             case _:
                 value = getattr(self, "index" if part == "indexes" else part[:-1])(value)
                 key = value.name

@@ -25,6 +25,8 @@ from exdbsql.schema.changes.type_rules import type_missing
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey, database_key, denied, initial_acl, schema_key
+from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
+from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -108,6 +110,8 @@ def _drop_schemas(dictionary: "Dictionary", statement: ddl.DropSchema) -> "Dicti
         dictionary.access.require_owner(statement.role, require_schema(dictionary, name))
         members = [*members_of(dictionary, {name}), *(f"function {one}" for one in routines_in(dictionary, {name}))]
         members += [f"extension {one}" for one in _extensions_in(dictionary, {name})]
+        entries = _optional_entries(dictionary, "schema", {name})
+        members += [described_entry(part, key) for part, key in entries if OPTIONAL_PARTS[part].drop]
         if members and not statement.cascade:
             raise ProgrammingError(
                 f"cannot drop schema {name} because other objects depend on it",
@@ -124,6 +128,19 @@ def _extensions_in(dictionary: "Dictionary", schemas: Collection[str]) -> tuple[
     )
 
 
+def _optional_entries(dictionary: "Dictionary", kind: str, names: Collection[str]) -> list[Entry]:
+    """The entries of optional parts that belong to some schemas or databases."""
+    return sorted(one for one in dictionary.dependents(*((kind, name) for name in names)) if one[0] in OPTIONAL_PARTS)
+
+
+def _without_optional_entries(made: "Dictionary", kind: str, names: Collection[str]) -> "Dictionary":
+    for part, key in _optional_entries(made, kind, names):
+        if (drop := OPTIONAL_PARTS[part].drop) and (value := value_of(made, part, key)) is not None:
+            made = made.with_ddl(drop(key, value))
+    remaining = dict.fromkeys(_optional_entries(made, kind, names))
+    return made.changed(**with_entries(made, remaining)) if remaining else made
+
+
 def _without_schemas(dictionary: "Dictionary", gone: Collection[str]) -> "Dictionary":
     members = members_of(dictionary, gone)
     made = without_defaults_from(dictionary, {key.name for key in members if key.kind == "sequence"})
@@ -134,6 +151,7 @@ def _without_schemas(dictionary: "Dictionary", gone: Collection[str]) -> "Dictio
         made = made.with_ddl(drop(tuple(key.name for key in members if key.kind == kind), True, True))
     made = without_routines(made, routines_in(made, gone), cascade=True)
     made = made.with_ddl(ddl.DropExtension(_extensions_in(made, gone), True, True))
+    made = _without_optional_entries(made, "schema", gone)
     access = replace(
         made.access,
         objects=made.access.objects.without(ObjectKey("schema", name) for name in gone),
@@ -240,6 +258,7 @@ def _drop_database(dictionary: "Dictionary", statement: ddl.DropDatabase) -> "Di
     gone = _require_database(dictionary, statement.name)
     dictionary.access.require_owner(statement.role, gone)
     made = _without_schemas(dictionary, _schemas_of(dictionary, gone.name, "drop"))
+    made = _without_optional_entries(made, "database", {gone.name})
     return made.changed(
         databases=made.databases.without((gone.name,)),
         access=replace(

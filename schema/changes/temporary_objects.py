@@ -1,7 +1,7 @@
 """Combines a session's temporary definitions with the permanent ones, at the cost of the temporary ones."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.persistent_map import EMPTY_MAP
@@ -11,6 +11,7 @@ from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dependencies import expression_terms
 from exdbsql.schema.model.named_routines import named_objects
+from exdbsql.schema.model.optional_parts import BORROWED_PARTS, SESSION_PARTS
 from exdbsql.schema.model.stored_calls import calls_in
 
 if TYPE_CHECKING:
@@ -26,7 +27,7 @@ def merged_dictionary(below: "Dictionary", temporary: "Dictionary") -> "Dictiona
     if own.objects or own.view_options:
         objects = access.objects.updated(own.objects.items())
         access = replace(access, objects=objects, view_options=access.view_options | own.view_options)
-    parts = ("tables", "indexes", "sequences", "views", "comments", "routines", "triggers")
+    parts = ("tables", "indexes", "sequences", "views", "comments", "routines", "triggers", *SESSION_PARTS)
     merged = {part: getattr(below, part).updated(getattr(temporary, part).items()) for part in parts}
     return replace(below, access=access, **merged)
 
@@ -65,7 +66,8 @@ def with_borrowed(temporary: "Dictionary", below: "Dictionary", statement: DdlSt
     It borrows the permanent types, schemas, extensions and default privileges, and the routines and sequences in use.
     """
     access = replace(temporary.access, defaults=below.access.defaults)
-    made = replace(temporary, types=below.types, schemas=below.schemas, extensions=below.extensions, access=access)
+    borrowed = {part: getattr(below, part) for part in ("types", "schemas", "extensions", *BORROWED_PARTS)}
+    made = replace(temporary, access=access, **borrowed)
     made = _with_routines(made, below, temporary)
     after = made.with_ddl(statement)
     made = _with_routines(made, below, after, *_using_expressions(statement))
@@ -103,10 +105,10 @@ def _names_in_use(dictionary: "Dictionary", statement: DdlStatement) -> Iterator
 
 def without_borrowed(made: "Dictionary") -> "Dictionary":
     """The temporary objects of a dictionary that derives from the result of `with_borrowed`."""
+    emptied: dict[str, Any] = dict.fromkeys(("types", "extensions", *BORROWED_PARTS), EMPTY_MAP)
     return replace(
         made,
-        types=EMPTY_MAP,
-        extensions=EMPTY_MAP,
+        **emptied,
         routines=made.routines.without(name for name, group in made.routines.items() if not group[0].is_temporary),
         sequences=made.sequences.without(name for name, one in made.sequences.items() if one.id > 0),
     )

@@ -10,6 +10,7 @@
 | ``("type", n)``, ``("schema", n)``, ``("database", n)``, ``("role", n)`` | that object |
 | ``("extension", n)`` | the existence of an extension, which its text may merely seem to use |
 | ``("routine", n)`` | the overloads of a name, apart from their bodies, or that there are none |
+| ``(part, *key)`` | an entry of an optional part (:mod:`exdbsql.schema.model.optional_parts`) |
 
 The terms "id", "key name", "constraint name", "parent", "materialized", "indexed calls" and "all fields" only serve to
 find entries.
@@ -35,6 +36,7 @@ from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.extensions import mentioned_extensions, providers
 from exdbsql.schema.model.lookups import Term
+from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.queries import read_relations, types_in_query
 from exdbsql.schema.model.references import Reference, code_references, referenced_relations, references_in
 from exdbsql.schema.model.routine_types import user_type_name
@@ -109,6 +111,8 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
             yield from _role_terms(key.role, value)
         case "view_options":
             yield "name", key[0]
+        case _ if part in OPTIONAL_PARTS:
+            yield from OPTIONAL_PARTS[part].terms(key, value)
 
 
 def _extension_term(user: str, extension: str) -> Term:

@@ -27,11 +27,14 @@ from exdbsql.schema.model.ddl_statements import (
 )
 from exdbsql.schema.model.dependencies import structural_terms, textual_terms
 from exdbsql.schema.model.difference import SIDES, Definitions, Sides, differences
+from exdbsql.schema.model.entry_wire import part_from_wire, part_to_wire
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.layouts import NO_LAYOUTS, Layouts, layouts_from_wire, layouts_to_wire
 from exdbsql.schema.model.lookups import Lookup, Term
 from exdbsql.schema.model.oids import Oids
-from exdbsql.schema.model.parts import Entry, changed_entries, parts_of
+from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
+from exdbsql.schema.model.parts import Entry, changed_entries, changed_optional_entries, parts_of
+from exdbsql.schema.model.policies import RowSecurity
 from exdbsql.schema.model.relation_names import RelationNames
 from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
 from exdbsql.schema.model.routines import Routine
@@ -86,6 +89,7 @@ class Dictionary:
         routines: by name, all overloads in the order of their creation.
         triggers: by table or view, in the order of their names.
         extensions: the installed ones of all databases, by name.
+        policies: the row-level security of each table that has any (:mod:`exdbsql.schema.model.optional_parts`).
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
         shared_column_ids: like `column_ids`, but equal on all nodes. They cover the same DDL as `layouts`.
@@ -107,6 +111,7 @@ class Dictionary:
     routines: PersistentMap[str, tuple[Routine, ...]] = field(default_factory=PersistentMap)
     triggers: PersistentMap[str, tuple[Trigger, ...]] = field(default_factory=PersistentMap)
     extensions: PersistentMap[str, Extension] = field(default_factory=PersistentMap)
+    policies: PersistentMap[str, RowSecurity] = field(default_factory=PersistentMap, kw_only=True)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
         default_factory=PersistentMap, compare=False, repr=False, kw_only=True
@@ -122,7 +127,7 @@ class Dictionary:
     _preview: "tuple[DdlStatement, Dictionary] | None" = field(default=None, init=False, compare=False, repr=False)
 
     def __post_init__(self) -> None:
-        for part in (*_MAPS, *_CODE, "extensions"):
+        for part in (*_MAPS, *_CODE, "extensions", *OPTIONAL_PARTS):
             if type(entries := getattr(self, part)) is not PersistentMap:
                 object.__setattr__(self, part, persistent(entries))
 
@@ -277,6 +282,8 @@ class Dictionary:
         schemas = [f"schema {name} exists on one side only" for name in sorted(self.schemas ^ other.schemas)]
         changed = {one.name for one in {*self.extensions.values()} ^ {*other.extensions.values()}}
         schemas += [f"extension {name} differs, or exists on one side only" for name in sorted(changed)]
+        entries = [one for one in changed_optional_entries(self, other) if OPTIONAL_PARTS[one[0]].is_definition]
+        schemas += [f"{described_entry(*entry)} differs, or exists on one side only" for entry in entries]
         return list(map(without_prefixes, schemas + differences(self._definitions(), other._definitions(), sides)))
 
     def _definitions(self) -> Definitions:
@@ -384,6 +391,7 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
         **({"unenforced": sorted(unenforced)} if unenforced else {}),
         **{part: [definitions_to_wire(group) for _, group in groups] for part, groups in code.items() if groups},
         **({"extensions": extensions} if extensions else {}),
+        **{part: part_to_wire(part, entries) for part in OPTIONAL_PARTS if (entries := getattr(dictionary, part))},
         **({"references": references} if references else {}),
         **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
         **({"databases": databases} if databases != {"": {}} else {}),
@@ -413,7 +421,9 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
         views = [view_from_wire(view) for view in packed["views"]]
         routines = map(routines_from_wire, packed.get("routines", ()))
         triggers = map(triggers_from_wire, packed.get("triggers", ()))
+        optional: dict[str, Any] = {part: part_from_wire(part, packed.get(part, ())) for part in OPTIONAL_PARTS}
         made = Dictionary(
+            **optional,
             extensions=PersistentMap({one.name: one for one in map(Extension._make, packed.get("extensions", ()))}),
             routines=PersistentMap({group[0].name: group for group in routines}),
             triggers=PersistentMap({group[0].relation: group for group in triggers}),
@@ -438,6 +448,6 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
 
 def _with_references(dictionary: Dictionary, packed: Any) -> Dictionary:
     """The dictionary with its stored references, so that no node has to parse its definitions to apply a delta."""
-    parts = ("types", "tables", "indexes", "views", *_CODE)
+    parts = ("types", "tables", "indexes", "views", *_CODE, *OPTIONAL_PARTS)
     references: dict[Entry, tuple[Term, ...]] = {(part, key): () for part in parts for key in getattr(dictionary, part)}
     return dictionary.indexed(references | {(part, key): tuple(map(tuple, terms)) for part, key, terms in packed})

@@ -9,6 +9,7 @@ from typing import Any, Final
 from exdbsql.schema.model import wire
 from exdbsql.schema.model.access import Acl, DefaultsKey, Grant, ObjectKey, role_from_wire, role_to_wire
 from exdbsql.schema.model.extensions import Extension
+from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
 from exdbsql.schema.model.table import CommentKey
 from exdbsql.schema.types.sql_types import SqlType
@@ -23,6 +24,7 @@ _KEYS: Final[dict[str, Callable[..., Any]]] = {
     "objects": ObjectKey,
     "defaults": DefaultsKey,
     "view_options": lambda view, option: (view, option),
+    **{name: part.key for name, part in OPTIONAL_PARTS.items() if part.key is not str},
 }
 _TO_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "databases": lambda settings: sorted(map(list, settings.items())),
@@ -40,6 +42,7 @@ _TO_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "objects": lambda acl: [acl.owner, sorted(map(list, acl.grants))],
     "defaults": lambda grants: sorted(map(list, grants)),
     "view_options": bool,
+    **{name: part.to_wire for name, part in OPTIONAL_PARTS.items()},
 }
 _FROM_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "databases": dict,
@@ -56,6 +59,7 @@ _FROM_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
     "objects": lambda packed: Acl(packed[0], _grants(packed[1])),
     "defaults": _grants,
     "view_options": bool,
+    **{name: part.from_wire for name, part in OPTIONAL_PARTS.items()},
 }
 
 
@@ -83,3 +87,13 @@ def value_from_wire(part: str, packed: Any, types: Mapping[str, SqlType]) -> Any
     if packed is None:
         return None
     return wire.table_from_wire(packed, types) if part == "tables" else _FROM_WIRE[part](packed)
+
+
+def part_to_wire(part: str, entries: Mapping[Any, Any]) -> list[Any]:
+    """All entries of an optional part, in the order of their keys."""
+    return [[key_to_wire(part, key), value_to_wire(part, entries[key])] for key in sorted(entries)]
+
+
+def part_from_wire(part: str, packed: Any) -> dict[Any, Any]:
+    """The inverse of `part_to_wire`."""
+    return {key_from_wire(part, key): _FROM_WIRE[part](value) for key, value in packed}

@@ -2,11 +2,12 @@
 
 from collections.abc import Iterator, Mapping
 from itertools import compress
-from operator import is_not
+from operator import attrgetter, is_not
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap
+from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -19,32 +20,18 @@ Entry = tuple[str, Any]
 
 DEFINITION_PARTS: Final = (
     *("databases", "schemas", "types", "tables", "indexes", "sequences", "views", "comments"),
-    *("routines", "triggers", "extensions"),
+    *("routines", "triggers", "extensions", *OPTIONAL_PARTS),
 )
 ACCESS_PARTS: Final = ("roles", "objects", "defaults", "view_options")
 PARTS: Final = DEFINITION_PARTS + ACCESS_PARTS
 NO_PARTS: Final[tuple[Part, ...]] = (EMPTY_MAP,) * len(PARTS)
+_PARTS_OF: Final = attrgetter(*DEFINITION_PARTS, *(f"access.{part}" for part in ACCESS_PARTS))
 
 
 def parts_of(dictionary: "Dictionary") -> tuple[Part, ...]:
     """The parts in the order of `PARTS`."""
-    d, access = dictionary, dictionary.access
-    return (
-        *(
-            d.databases,
-            d.schemas,
-            d.types,
-            d.tables,
-            d.indexes,
-            d.sequences,
-            d.views,
-            d.comments,
-            d.routines,
-            d.triggers,
-            d.extensions,
-        ),
-        *(access.roles, access.objects, access.defaults, access.view_options),
-    )
+    parts: tuple[Part, ...] = _PARTS_OF(dictionary)
+    return parts
 
 
 def value_of(dictionary: "Dictionary", part: str, key: Any) -> Any:
@@ -82,3 +69,11 @@ def changed_entries(before: tuple[Part, ...], after: tuple[Part, ...]) -> Iterat
             keys = old.changed_keys(new)
         for key in keys:
             yield name, key, _value(old, key), _value(new, key)
+
+
+def changed_optional_entries(before: "Dictionary", after: "Dictionary") -> list[Entry]:
+    """The entries of optional parts whose values differ."""
+    pairs = ((part, getattr(before, part), getattr(after, part)) for part in OPTIONAL_PARTS)
+    return sorted(
+        (part, key) for part, old, new in pairs for key in old.changed_keys(new) if old.get(key) != new.get(key)
+    )

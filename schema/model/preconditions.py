@@ -23,6 +23,7 @@ from exdbsql.schema.model.dependencies import key_term
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_from_wire, key_to_wire, value_to_wire
 from exdbsql.schema.model.lookups import Term
+from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Table
@@ -36,6 +37,7 @@ _OWNED_KINDS: Final = {"tables": "table", "sequences": "sequence", "views": "vie
 _NEEDED_BY_DDL: Final = ("CREATE", "USAGE", "REFERENCES", "TRIGGER", "EXECUTE")
 _NOUNS: Final = {
     **_OWNED_KINDS,
+    **{name: part.noun for name, part in OPTIONAL_PARTS.items()},
     "databases": "database",
     "schemas": "schema",
     "indexes": "index",
@@ -155,6 +157,8 @@ def _calls_routine(dictionary: Dictionary, index: str) -> bool:
 
 def _provided(before: Dictionary, part: str, key: Any, old: Any, new: Any) -> Iterator[Term]:
     """The terms whose state the change of an entry may affect."""
+    if part in OPTIONAL_PARTS:
+        yield part, *key_to_wire(part, key)
     if part in ("tables", "indexes", "sequences", "views", "types"):
         yield "name", key
     if part in ("tables", "views"):
@@ -181,6 +185,8 @@ def _provided(before: Dictionary, part: str, key: Any, old: Any, new: Any) -> It
 
 def _guarded_objects(part: str, key: Any, old: Any, new: Any) -> Iterator[ObjectKey]:
     """The objects on which the change of an entry may have needed a right."""
+    if part in OPTIONAL_PARTS:
+        yield from OPTIONAL_PARTS[part].guards(key)
     if part in _OWNED_KINDS:
         yield from (ObjectKey(_OWNED_KINDS[part], key), schema_key(key))
     if part == "tables" and new is not None:

@@ -1,0 +1,65 @@
+"""The optional parts of a dictionary: the kinds of entries that only feature level 3 knows.
+
+A new kind of object needs a `PersistentMap` field in `Dictionary`, and an item of the same name in `OPTIONAL_PARTS`.
+Snapshots, deltas and their preconditions, lookups, differences, renames, DROP SCHEMA, DROP DATABASE, temporary objects
+and the check of the feature level follow from that item. An empty part is not written.
+"""
+
+from collections.abc import Callable, Iterable
+from typing import Any, Final, NamedTuple
+
+from exdbsql.schema.model.access import ObjectKey, schema_key
+from exdbsql.schema.model.policies import row_security_from_wire, row_security_terms
+from exdbsql.schema.model.routine_wire import definitions_to_wire
+
+NewName = Callable[[str, str], str]
+"""Maps a stored name and its kind (relation, type, schema or database) to the name after a move."""
+
+
+class OptionalPart(NamedTuple):
+    """The description of a part.
+
+    Attributes:
+        noun: what precedes the key in messages.
+        to_wire, from_wire: convert a value to and from data that JSON can hold.
+        terms: what a key and its value depend on (:mod:`exdbsql.schema.model.dependencies`). The term ``("schema", n)``
+            makes the entry a member of that schema. Others depend on the entry through the term ``(part, *key)``.
+        key: makes a key from its strings. A key is a string or a tuple of strings.
+        guards: the objects on which a change of the entry with a key may have needed a right.
+        moved: the key and the value after one of its terms has moved. None if other code updates the entry.
+        drop: the DDL statement that drops the entry with a key and a value, and what depends on it, for DROP SCHEMA.
+            None if the entry is merely removed, and never keeps a schema from being dropped.
+        is_definition: whether the entries count when two dictionaries are compared.
+        is_borrowed: whether DDL on temporary objects sees the permanent entries. Otherwise they have their own.
+    """
+
+    noun: str
+    to_wire: Callable[[Any], Any]
+    from_wire: Callable[[Any], Any]
+    terms: Callable[[Any, Any], Iterable[tuple[Any, ...]]]
+    key: Callable[..., Any] = str
+    guards: Callable[[Any], Iterable[ObjectKey]] = lambda key: ()
+    moved: Callable[[Any, Any, NewName], tuple[Any, Any]] | None = None
+    drop: Callable[[Any, Any], Any] | None = None
+    is_definition: bool = True
+    is_borrowed: bool = False
+
+
+OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
+    "policies": OptionalPart(
+        "the row-level security of table",
+        definitions_to_wire,
+        row_security_from_wire,
+        row_security_terms,
+        guards=lambda table: (schema_key(table), ObjectKey("table", table)),
+    ),
+}
+
+BORROWED_PARTS: Final = tuple(name for name, part in OPTIONAL_PARTS.items() if part.is_borrowed)
+SESSION_PARTS: Final = tuple(name for name, part in OPTIONAL_PARTS.items() if not part.is_borrowed)
+"""The parts in which temporary objects have entries."""
+
+
+def described_entry(part: str, key: Any) -> str:
+    """An entry of an optional part, as messages name it."""
+    return " ".join([OPTIONAL_PARTS[part].noun, *([key] if isinstance(key, str) else key)])
