@@ -12,8 +12,8 @@
 | ``("routine", n)`` | the overloads of a name, apart from their bodies, or that there are none |
 | ``(part, *key)`` | an entry of an optional part (:mod:`exdbsql.schema.model.optional_parts`) |
 
-The terms "id", "key name", "constraint name", "parent", "materialized", "indexed calls" and "all fields" only serve to
-find entries.
+The terms "id", "key name", "constraint name", "parent", "materialized", "indexed calls", "all fields", "partition of" and
+"default of" only serve to find entries.
 
 `structural_terms` reads the fields of a definition. `textual_terms` parses its SQL text, so a delta carries its result.
 """
@@ -28,6 +28,7 @@ from exdbsql.schema.base.stored_names import (
     SEPARATOR,
     bare_name,
     schema_of,
+    sibling_name,
     split_name,
     stored_name,
     stored_schema,
@@ -170,6 +171,10 @@ def _table_terms(table: Table) -> Iterator[Term]:
     yield from _type_terms(filter(None, map(user_type, table.columns)))
     if table.query is not None:
         yield ("materialized",)
+    if (place := table.partition_of) is not None:
+        yield "partition of", place.parent
+        yield from [("default of", place.parent)] * place.bound.is_default
+        yield from (("name", sibling_name(table.name, one.name)) for one in place.copies if one.kind == "index")
 
 
 def _type_terms(declared: Iterable[SqlType]) -> Iterator[Term]:
@@ -211,6 +216,7 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
     if part == "tables":
         texts = [text for column in value.columns for text in (column.default, column.generated)]
         texts += [check.expression for check in value.checks]
+        texts += [one.expression for one in value.partition_key.parts] if value.partition_key else []
     elif part == "indexes":
         texts = [text for text, _ in index_expressions(value)]
     elif part == "types" and isinstance(value, Domain):

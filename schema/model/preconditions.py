@@ -31,7 +31,17 @@ from exdbsql.schema.model.wire import column_to_wire
 
 NUMBERED_PARTS: Final = ("tables", "sequences", "roles")
 _ONLY_FOR_LOOKUPS: Final = frozenset(
-    ("id", "key name", "constraint name", "parent", "materialized", "indexed calls", "all fields")
+    (
+        "id",
+        "key name",
+        "constraint name",
+        "parent",
+        "materialized",
+        "indexed calls",
+        "all fields",
+        "partition of",
+        "default of",
+    )
 )
 _OWNED_KINDS: Final = {"tables": "table", "sequences": "sequence", "views": "view", "types": "type"}
 _NEEDED_BY_DDL: Final = ("CREATE", "USAGE", "REFERENCES", "TRIGGER", "EXECUTE")

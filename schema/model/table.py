@@ -10,6 +10,7 @@ from enum import Enum
 from typing import Final, Literal
 
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
+from exdbsql.schema.model.partitions import PartitionKey, PartitionOf
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -244,6 +245,8 @@ class Table:
         enforces_references: False after DISABLE TRIGGER ALL. Its changes then cause no foreign key checks or actions.
         storage: where the nodes keep its rows.
         on_conflict: how an exchange resolves the conflicts of a DISTRIBUTED table.
+        partition_key: of a partitioned table, which has no rows of its own.
+        partition_of: the parent and the bound of a partition.
     """
 
     id: int
@@ -260,6 +263,13 @@ class Table:
     enforces_references: bool = True
     storage: StorageOption = "auto"
     on_conflict: ConflictPolicy = NO_POLICY
+    partition_key: PartitionKey | None = None
+    partition_of: PartitionOf | None = None
+
+    @property
+    def is_in_partition_tree(self) -> bool:
+        """Whether it is partitioned, or a partition, or both."""
+        return self.partition_key is not None or self.partition_of is not None
 
     @property
     def has_parameters(self) -> bool:

@@ -11,6 +11,7 @@ from typing import Any
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.model.conflict_policy import NO_POLICY, parse_policy
+from exdbsql.schema.model.partitions import partition_key_from_wire, partition_of_from_wire, partitioning_to_wire
 from exdbsql.schema.model.table import (
     Check,
     Column,
@@ -37,7 +38,8 @@ def table_to_wire(table: Table) -> list[Any]:
 
     The last fields are omitted where they have their defaults.
     """
-    is_plain = table.enforces_references and not table.has_parameters
+    in_tree = table.is_in_partition_tree
+    is_plain = table.enforces_references and not (table.has_parameters or in_tree)
     return [
         table.id,
         table.name,
@@ -49,8 +51,9 @@ def table_to_wire(table: Table) -> list[Any]:
         [_foreign_key_to_wire(key) for key in table.foreign_keys],
         *(() if table.query is None and is_plain else (table.query, table.is_populated)),
         *(() if is_plain else (table.enforces_references,)),
-        *((table.storage,) if table.has_parameters else ()),
-        *(() if table.on_conflict == NO_POLICY else (str(table.on_conflict),)),
+        *((table.storage,) if table.has_parameters or in_tree else ()),
+        *([None] * in_tree if table.on_conflict == NO_POLICY else (str(table.on_conflict),)),
+        *(partitioning_to_wire((table.partition_key, table.partition_of)) if in_tree else ()),
     ]
 
 
@@ -81,7 +84,7 @@ def table_for_released_clients(table: Table) -> Table:
         else one
         for one in table.columns
     )
-    return replace(table, columns=columns, storage="auto", on_conflict=NO_POLICY)
+    return replace(table, columns=columns, storage="auto", on_conflict=NO_POLICY, partition_key=None, partition_of=None)
 
 
 def _has_structure(t: SqlType) -> bool:
@@ -119,7 +122,9 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
         is_populated=bool(is_populated),
         enforces_references=all(options[:1]),
         storage=options[1] if options[1:] else "auto",
-        on_conflict=parse_policy(_text(options[2])) if options[2:] else NO_POLICY,
+        on_conflict=parse_policy(_text(options[2])) if any(options[2:3]) else NO_POLICY,
+        partition_key=partition_key_from_wire(options[3]) if options[3:] else None,
+        partition_of=partition_of_from_wire(options[4]) if options[3:] else None,
     )
 
 
