@@ -50,8 +50,9 @@ or  TABLE name""",
     "MERGE": (
         "insert, update or delete rows based on another table",
         """MERGE INTO table [[AS] alias] USING {table | (query)} [[AS] alias] ON condition
-    WHEN MATCHED [AND condition] THEN {UPDATE SET column = expression, ... | DELETE | DO NOTHING}
-    WHEN NOT MATCHED [AND condition] THEN {INSERT [(column, ...)] VALUES (expression, ...) | DO NOTHING}""",
+    WHEN {MATCHED | NOT MATCHED BY SOURCE} [AND condition] THEN {UPDATE SET column = expression, ... | DELETE | DO NOTHING}
+    WHEN NOT MATCHED [BY TARGET] [AND condition] THEN {INSERT [(column, ...)] VALUES (expression, ...) | DO NOTHING}
+    [RETURNING expression, ...]""",
     ),
     "TRUNCATE": ("remove every row", "TRUNCATE [TABLE] table, ... [RESTART IDENTITY | CONTINUE IDENTITY] [CASCADE]"),
     "COPY": (

@@ -12,10 +12,11 @@ import pytest
 import postgres_answers
 
 TRANSCRIPTS = sorted((Path(__file__).parent / "postgres_answers").glob("*.txt"))
+OF_VERSION_18 = sorted((Path(__file__).parent / "postgres_answers" / "version_18").glob("*.txt"))
 SERVER = Path("/usr/lib/postgresql/15/bin")
 
 
-@pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda p: p.stem)
+@pytest.mark.parametrize("path", TRANSCRIPTS + OF_VERSION_18, ids=lambda p: p.stem)
 def test_exdbsql_answers_the_same(path: Path) -> None:
     entries = postgres_answers.read(path)
     answers = postgres_answers.exdbsql_answers([e.sql for e in entries])

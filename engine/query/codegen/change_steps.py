@@ -79,8 +79,8 @@ def reads_after_writes(bound: BoundStatement) -> bool:
         case Insert(conflict=conflict, returning=returning, source=source) if conflict is not None:
             later = as_tuple((conflict, returning))  # With sequence calls in these, the source is read row by row.
             return reads_tables(later) or (uses_sequences(later) and reads_tables((source,)))
-        case Merge(whens=whens):
-            return reads_tables(whens)
+        case Merge(whens=whens, returning=returning):
+            return reads_tables((whens, returning))
     return False
 
 

@@ -262,7 +262,7 @@ class _ChangeCompiler:
         for number, when in enumerate(change.whens):
             if (event := when.action.upper()) != "NOTHING":
                 lines = self._computing(event, when.row, change.target_rel, self.frame) + self._writing_row(event)
-                if when.matched:
+                if when.has_target:
                     target = f"key, old = {found.key}, {found.old}"
                     lines = self._testing("merge", event) + lines
                     lines = [target, "if key in seen:", "    merges_twice()", *lines, "seen.add(key)"]
@@ -327,8 +327,8 @@ class _ChangeCompiler:
         if (returning := self.change.returning) is None:
             return []
         row, lines = "old" if event == "DELETE" else "row", []
-        if returning.marks_updates:
-            row, lines = "marked", [f"marked = (*row, {int(event == 'UPDATE')})"]
+        if returning.is_marked:
+            row, lines = "marked", [f"marked = (*{row}, {int(event == 'UPDATE')}, {self.module.constant(event)})"]
         frame = Frame(self.module, self.frame.lines, {**self.frame.env, self.change.row.row_rel: row})
         return [*lines, f"{self.result}.append({self.rows.tuple_of(returning.exprs, frame)})"]
 

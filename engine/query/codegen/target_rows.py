@@ -3,13 +3,16 @@
 An *item* is one row of each relation of the source. For MERGE, it begins with the number of the WHEN clause that applies.
 """
 
+from dataclasses import replace
+from itertools import chain
+
 from exdbsql.engine.query.codegen.change_steps import calls_volatile, has_one_row
 from exdbsql.engine.query.codegen.harmless import is_column, is_harmless
 from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame, indented, nested_loops
 from exdbsql.engine.query.codegen.recheck import recheck
 from exdbsql.engine.query.codegen.streams import StreamCompiler
-from exdbsql.engine.query.ir.plan import Scan, walk
+from exdbsql.engine.query.ir.plan import Join, Scan, provided_rels, walk
 from exdbsql.engine.query.ir.statements import Delete, Merge, Update, as_tuple
 from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.schema.base.lock_modes import REPLACED, UPDATED
@@ -59,7 +62,9 @@ class TargetRows:
         body, name = Frame(self._module, [], dict(self._frame.env)), self._module.name("choose")
         compiler = self._streams.expressions(body)
         for number, when in enumerate(change.whens):
-            test = f"{compiler.value(change.key[0])} is {'not ' * when.matched}None"
+            test = f"{compiler.value(change.key[0])} is {'not ' * when.has_target}None"
+            if change.source_marker is not None:
+                test += f" and {compiler.value(change.source_marker)} is {'not ' * when.has_source}None"
             test += "" if when.condition is None else f" and ({compiler.true(when.condition)})"
             body.lines += [f"if {test}:", f"    return {None if when.action == 'nothing' else number}"]
         self._frame.define(name, [self._rows], body, "None")
@@ -76,6 +81,12 @@ class TargetRows:
         )
         if not has_one_row(change.source) and (self._on_demand or calls_volatile(as_tuple(change))):
             call = f"in_batches(lambda found: {call}, found, {not self._on_demand})"
+        if isinstance(change, Merge) and isinstance(join := change.source, Join) and join.kind == "full":
+            return [
+                "unmatched = []",
+                *self._rechecking_both_sides(scan, join),
+                f"found = {module.bind('chain', chain)}({call}, unmatched)",
+            ]
         return [*self._rechecking(scan), f"found = {call}"]
 
     def _mode(self, scan: Scan) -> str:
@@ -97,7 +108,7 @@ class TargetRows:
         """Lines that define a `Recheck`. For MERGE, a row that no longer matches leads to WHEN NOT MATCHED."""
         module, target, is_merge = self._module, self._frame.env[scan.rel], isinstance(self._change, Merge)
         body = Frame(module, [f"{self._item} = item"], dict(self._frame.env))
-        keeps_source = isinstance(self._change, Merge) and not all(when.matched for when in self._change.whens)
+        keeps_source = isinstance(self._change, Merge) and not all(when.has_target for when in self._change.whens)
         if_deleted = f"{target} = {module.bind('NULLS', (None,) * scan.width)}" if keeps_source else "return None"
         body.lines += ["if row is None:", f"    {if_deleted}", "else:", f"    {target} = row{' + (key,)' * scan.keyed}"]
         test = recheck(self._streams, self._change.source, body, {scan.rel: "True"})
@@ -105,3 +116,24 @@ class TargetRows:
             body.add(f"action = {self._choice} if {test} else None")
             test = "action is not None"
         return ["def recheck(item, key, row):", *indented([*body.lines, f"return ({self._item}) if {test} else None"])]
+
+    def _rechecking_both_sides(self, scan: Scan, join: Join) -> list[str]:
+        """Like `_rechecking`. Rows that no longer match get an action each. That of the source goes to ``unmatched``."""
+        streams, target = self._streams, self._frame.env[scan.rel]
+        source = join.right if scan.rel in provided_rels(join.left) else join.left
+        side, no_source = streams.pattern(source, self._frame), f"{streams.nulls(source)}[0]"
+        no_target = self._module.bind("NULLS", (None,) * scan.width)
+        newest = f"{target} = {no_target} if row is None else row{' + (key,)' * scan.keyed}"
+        body = Frame(self._module, [f"{self._item} = item", newest], dict(self._frame.env))
+        test = recheck(streams, replace(join, kind="inner"), body, {scan.rel: "True"})
+        body.lines += [
+            f"if ({side}) != {no_source} and (row is None or not ({test})):",
+            f"    {target} = {no_target}",
+            f"    if (action := {self._choice}) is not None:",
+            f"        unmatched.append(({self._item}))",
+            f"    {newest}",
+            f"    {side} = {no_source}",
+            f"action = {self._choice}",
+            f"return None if action is None else ({self._item})",
+        ]
+        return ["def recheck(item, key, row):", *indented(body.lines)]

@@ -88,12 +88,12 @@ class CheckedRow:
 class Returning:
     """The expressions of RETURNING.
 
-    With `marks_updates`, each row of an INSERT has a further column: 1 if ON CONFLICT has updated it, and otherwise 0.
+    If it `is_marked`, the written row has further columns: 1 for an update and otherwise 0, and the name of the event.
     """
 
     exprs: tuple[Expr, ...]
     columns: tuple[OutputColumn, ...]
-    marks_updates: bool = False
+    is_marked: bool = False
 
 
 @immutable
@@ -149,7 +149,8 @@ class Delete:
 class MergeWhen:
     """One WHEN of MERGE: what to do (``update``, ``delete``, ``insert``, ``nothing``) if `condition` holds; `row` is the new row."""
 
-    matched: bool
+    has_source: bool
+    has_target: bool
     action: str
     condition: Expr | None
     row: tuple[Expr, ...]
@@ -157,7 +158,10 @@ class MergeWhen:
 
 @immutable
 class Merge:
-    """MERGE: for each row of `source`, whose target row is NULL where none matches, the first WHEN that applies."""
+    """MERGE: for each row of `source`, whose target row is NULL where none matches, the first WHEN that applies.
+
+    With WHEN NOT MATCHED BY SOURCE, `source_marker` is NULL for a target row that no source row matches.
+    """
 
     row: CheckedRow
     source: Plan
@@ -165,6 +169,7 @@ class Merge:
     key: tuple[Expr, ...]
     whens: tuple[MergeWhen, ...]
     returning: Returning | None = None
+    source_marker: Expr | None = None
 
 
 Change = Insert | Update | Delete | Merge

@@ -126,7 +126,7 @@ class ChangeBinder:
         else:
             source = self._from_query(query, rows)
         conflict = None if node.conflict is None else self._conflict(node.conflict)
-        insert = Insert(self.row, source, conflict, self._returning(node, None))
+        insert = Insert(self.row, source, conflict, self.returning(node, None))
         return self.with_triggers(insert, node.conflict.assignments if node.conflict else ())
 
     def _from_values(self, node: syntax.Values, inserted: InsertedRows, *, has_paths: bool) -> Plan:
@@ -187,7 +187,7 @@ class ChangeBinder:
         scope, source = self._joined(node.from_)
         new_row = updated_row(self.binder(scope, "UPDATE"), node.assignments, self.target)
         source = self._filtered(node.where, scope, source)
-        returning = self._returning(node, scope)
+        returning = self.returning(node, scope)
         update = Update(self.row, source, self.target.rel, self._key(), new_row, bool(node.from_), returning)
         return self.with_triggers(update, node.assignments)
 
@@ -195,7 +195,7 @@ class ChangeBinder:
         """DELETE FROM ... [USING ...] [WHERE ...]."""
         scope, source = self._joined(node.from_)
         source = self._filtered(node.where, scope, source)
-        returning = self._returning(node, scope)
+        returning = self.returning(node, scope)
         return self.with_triggers(Delete(self.row, source, self.target.rel, self._key(), bool(node.from_), returning))
 
     def _target_scope(self) -> Scope:
@@ -212,29 +212,32 @@ class ChangeBinder:
     def _filtered(self, where: syntax.Expression | None, scope: Scope, source: Plan) -> Plan:
         return source if where is None else Filter(source, (self.binder(scope, "WHERE").condition(where),))
 
-    def _returning(self, node: syntax.Change, joined: Scope | None) -> Returning | None:
-        """RETURNING sees the new row in place of the target, and the other relations of `joined`."""
+    def returning(self, node: syntax.Change, joined: Scope | None, before: Scope | None = None) -> Returning | None:
+        """RETURNING sees the new row in place of the target, the other relations of `joined`, and those `before` it."""
         if not node.returning:
             return None
-        context, scope = self.context, Scope(self.context)
+        context, scope = self.context, Scope(self.context) if before is None else before.copy()
         written = self._source(self.target.alias, self.row.row_rel)
         is_upsert = isinstance(node, syntax.Insert) and node.conflict is not None and node.conflict.assignments
         mark = Column(XID, False, written.rel, len(written.names), "xmax")
-        xmax = mark if is_upsert else None if isinstance(node, syntax.Delete) else Const(XID, False, 0)
+        xmax = mark if is_upsert else None if isinstance(node, (syntax.Delete, syntax.Merge)) else Const(XID, False, 0)
         written.system = SystemColumns(None if self.target.system is None else self.target.system.row_id, xmax)
         scope.add(written)
         if joined is not None:
             scope.relations += joined.relations[1:]
             scope.sources += joined.sources[1:]
             scope.visible += joined.visible[len(self.table.columns) :]
+        action = Column(TEXT, False, written.rel, mark.index + 1, "merge_action")
+        context.made["merge action"] = action if isinstance(node, syntax.Merge) else None
         outputs = bind_targets(self.binder(scope, "RETURNING"), node.returning)
+        del context.made["merge action"]
         if not outputs:
             raise context.error(node.returning[0], "RETURNING must have at least one column", sqlstate.SYNTAX_ERROR)
         exprs = [o.expr if o.expr.type else operators.resolved(context, o.node, o.expr, TEXT) for o in outputs]
         columns = (
             OutputColumn(o.name, expr.type, expr.nullable, o.origin) for o, expr in zip(outputs, exprs, strict=True)
         )
-        return Returning(tuple(exprs), tuple(columns), bool(is_upsert) and mark in walk(tuple(exprs)))
+        return Returning(tuple(exprs), tuple(columns), any(part in (mark, action) for part in walk(tuple(exprs))))
 
 
 def _view_with_triggers(context: StatementContext, node: syntax.Change, event: str | None) -> View | None:

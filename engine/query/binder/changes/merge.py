@@ -3,20 +3,19 @@
 from exdbsql.engine.query.binder.changes.assignments import InsertedRows, updated_row, values_of
 from exdbsql.engine.query.binder.changes.dml import ChangeBinder
 from exdbsql.engine.query.binder.queries.from_clause import FromBinder
+from exdbsql.engine.query.binder.queries.joins import made_optional
 from exdbsql.engine.query.binder.system.system_columns import key_of
-from exdbsql.engine.query.ir.expressions import conjuncts
-from exdbsql.engine.query.ir.plan import Join
+from exdbsql.engine.query.ir.expressions import Column, Const, conjuncts
+from exdbsql.engine.query.ir.plan import Derived, Join, OutputColumn, Plan, Values
 from exdbsql.engine.query.ir.statements import Merge, MergeWhen
 from exdbsql.engine.query.semantics.scope import Scope
-from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 
 def bind_merge(changes: ChangeBinder, node: syntax.Merge) -> Merge:
     """MERGE INTO ... USING ... ON ... WHEN ..."""
     context = changes.context
-    if node.returning:
-        raise context.unsupported(node.returning[0], "RETURNING in MERGE")
     source_scope = Scope(context)
     source = FromBinder(context, source_scope, changes.queries).bind([node.source])
     scope = source_scope.copy()
@@ -24,29 +23,39 @@ def bind_merge(changes: ChangeBinder, node: syntax.Merge) -> Merge:
     scope.check_names(0, len(source_scope.sources), node.table)
     source_scope.out_of_reach = [changes.target]
     condition = tuple(conjuncts(changes.binder(scope, "MERGE/ON").condition(node.on)))
-    whens = tuple(_when(changes, when, scope if when.match == "matched" else source_scope) for when in node.whens)
+    target_scope = Scope(context, out_of_reach=source_scope.sources)
+    target_scope.add(changes.target)
+    scopes = {"matched": scope, "not matched": source_scope, "not matched by source": target_scope}
+    whens = tuple(_when(changes, when, scopes[when.match]) for when in node.whens)
     for when in whens:
         context.require(changes.table, "SELECT" if when.action == "nothing" else when.action.upper())
-    plan = Join("inner" if all(when.matched for when in whens) else "left", source, changes.scan, condition)
-    merge = Merge(changes.row, plan, changes.target.rel, key_of(changes.target), whens)
+    keeps_source, marker = not all(when.has_target for when in whens), None
+    if all(when.has_source for when in whens):
+        plan = Join("left" if keeps_source else "inner", source, changes.scan, condition)
+    else:
+        source, marker = _marked(source_scope, source)
+        plan = Join("full" if keeps_source else "left", changes.scan, source, condition)
+    returning = changes.returning(node, None, before=source_scope)
+    merge = Merge(changes.row, plan, changes.target.rel, key_of(changes.target), whens, returning, marker)
     return changes.with_triggers(merge, [one for when in node.whens for one in when.assignments])
 
 
+def _marked(scope: Scope, source: Plan) -> tuple[Plan, Column]:
+    """The source as the nullable side of a join, and a column that is NULL exactly where it has no row."""
+    rel, one_row = (
+        scope.context.new_rel(),
+        Values(((Const(BOOLEAN, False, True),),), (OutputColumn("marker", BOOLEAN, False),)),
+    )
+    source = made_optional(scope, source, scope.relations, scope.sources)
+    return Join("inner", source, Derived(rel, one_row, "marker", 1), ()), Column(BOOLEAN, True, rel, 0, "marker")
+
+
 def _when(changes: ChangeBinder, node: syntax.MergeWhen, scope: Scope) -> MergeWhen:
-    context, matched = changes.context, node.match == "matched"
-    if node.match == "not matched by source":
-        raise context.unsupported(node, "WHEN NOT MATCHED BY SOURCE")
-    if node.action != "nothing" and matched is (node.action == "insert"):
-        raise context.error(
-            node,
-            "this action is not allowed in this WHEN clause",
-            sqlstate.SYNTAX_ERROR,
-            "use UPDATE or DELETE with WHEN MATCHED, and INSERT with WHEN NOT MATCHED",
-        )
+    sides = node.match != "not matched by source", node.match != "not matched"
     binder = changes.binder(scope, "MERGE WHEN")
     condition = None if node.condition is None else binder.condition(node.condition)
     if node.action == "update":
-        return MergeWhen(True, "update", condition, updated_row(binder, node.assignments, changes.target))
+        return MergeWhen(*sides, "update", condition, updated_row(binder, node.assignments, changes.target))
     if node.action == "insert":
         rows = InsertedRows(binder, changes.table, node.columns, node.overriding)
         new = (
@@ -54,5 +63,5 @@ def _when(changes: ChangeBinder, node: syntax.MergeWhen, scope: Scope) -> MergeW
             if node.values is None
             else rows.row(node.values, values_of(binder, node.values.fields, rows.all_types))
         )
-        return MergeWhen(False, "insert", condition, tuple(new))
-    return MergeWhen(matched, node.action, condition, ())
+        return MergeWhen(*sides, "insert", condition, tuple(new))
+    return MergeWhen(*sides, node.action, condition, ())

@@ -38,6 +38,15 @@ def grouping(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     return binder.grouping.grouping_mask(node, binder)
 
 
+def merge_action(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """What MERGE has done to the row that it returns."""
+    action: Expr | None = binder.context.made.get("merge action")
+    if action is None or node.args:
+        message = "MERGE_ACTION() can only be used in the RETURNING list of a MERGE command"
+        raise binder.context.error(node, message, sqlstate.SYNTAX_ERROR)
+    return action
+
+
 def pg_typeof(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """The name of a type, as text."""
     if len(node.args) != 1:
@@ -103,6 +112,7 @@ def only_in_from(binder: ExpressionBinder, node: syntax.Call) -> Expr:
 FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
     **catalog.FORMS,
     "grouping": grouping,
+    "merge_action": merge_action,
     "pg_typeof": pg_typeof,
     "num_nulls": count_nulls,
     "num_nonnulls": count_nulls,

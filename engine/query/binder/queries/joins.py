@@ -59,10 +59,10 @@ class JoinBinder:
         scope.check_names(first.sources, middle.sources, node.right)
         conditions = self._using(node, middle) if node.is_natural or node.using else self._on(node.on)
         if node.kind in ("left", "full"):
-            right = _made_optional(scope, right, scope.relations[middle.relations :], scope.sources[middle.sources :])
+            right = made_optional(scope, right, scope.relations[middle.relations :], scope.sources[middle.sources :])
         if node.kind in ("right", "full"):
             relations = scope.relations[first.relations : middle.relations]
-            left = _made_optional(scope, left, relations, scope.sources[first.sources : middle.sources])
+            left = made_optional(scope, left, relations, scope.sources[first.sources : middle.sources])
             if used_rels(right) & {source.rel for source in relations}:
                 message = "a LATERAL subquery cannot be the right side of this join"
                 raise self._context.error(node.right, message, sqlstate.INVALID_COLUMN_REFERENCE)
@@ -154,7 +154,7 @@ class JoinBinder:
         return Visible(a.name, None, 0, retyped(exprs[chosen is b], target))
 
 
-def _made_optional(scope: Scope, plan: Plan, relations: Sequence[Source], sources: Sequence[Source]) -> Plan:
+def made_optional(scope: Scope, plan: Plan, relations: Sequence[Source], sources: Sequence[Source]) -> Plan:
     """The plan of a side for which the join may find no row."""
     plan = with_markers(scope, plan, relations, sources)
     for source in (*relations, *sources):
