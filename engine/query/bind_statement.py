@@ -112,24 +112,20 @@ def _flattened(part: Part, context: StatementContext, statistics: DatabaseStatis
 
 
 def _change(node: syntax.Change, queries: QueryBinder) -> Change:
-    change, context = _bound_change(node, queries), queries.context
-    if not isinstance(node, syntax.Delete):
-        assigned = (
-            [c.name for one in node.assignments for c in one.columns] if isinstance(node, syntax.Update) else None
-        )
-        context.requirements += index_requirements(context.dictionary, change.row.table, assigned)
-    return change
-
-
-def _bound_change(node: syntax.Change, queries: QueryBinder) -> Change:
-    if isinstance(node, syntax.Insert):
-        return ChangeBinder(queries, node, "INSERT").insert(node)
-    if isinstance(node, syntax.Update):
-        return ChangeBinder(queries, node, "UPDATE").update(node)
+    context, assigned = queries.context, None
+    change: Change
     if isinstance(node, syntax.Delete):
         return ChangeBinder(queries, node, "DELETE").delete(node)
-    assert isinstance(node, syntax.Merge)
-    return bind_merge(ChangeBinder(queries, node, None), node)
+    if isinstance(node, syntax.Insert):
+        change = ChangeBinder(queries, node, "INSERT").insert(node)
+    elif isinstance(node, syntax.Update):
+        binder = ChangeBinder(queries, node, "UPDATE")
+        change, assigned = binder.update(node), binder.assigned(node.assignments)
+    else:
+        assert isinstance(node, syntax.Merge)
+        change = bind_merge(ChangeBinder(queries, node, None), node)
+    context.requirements += index_requirements(context.dictionary, change.row.table, assigned)
+    return change
 
 
 def _optimised(change: Change, statistics: DatabaseStatistics) -> Change:

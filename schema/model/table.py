@@ -367,12 +367,15 @@ class View:
     """A view. A temporary view belongs to one session.
 
     `query` is canonical SQL text. `columns` holds the declared column names, if any.
+    `check_option` is "local", "cascaded" or empty. `defaults` has pairs of a column and an expression, sorted.
     """
 
     name: str
     query: str
     columns: tuple[str, ...] = ()
     is_temporary: bool = False
+    check_option: str = ""
+    defaults: tuple[tuple[str, str], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -94,9 +94,19 @@ def _primary(reader: Reader) -> FromItem:
         return _functions(reader, start, [function], is_rows_from=False)
     table = read_table(reader)
     table.alias = read_alias(reader)
-    if reader.key == "tablesample":
-        raise reader.unsupported("TABLESAMPLE")
+    if reader.accept("tablesample"):
+        table.sample = _sample(reader)
     return table
+
+
+def _sample(reader: Reader) -> nodes.TableSample:
+    sample = nodes.TableSample(
+        reader.start, reader.dotted_name(), reader.in_parentheses(operators.read_expression), None
+    )
+    if reader.accept("repeatable", "("):
+        sample.seed = operators.read_expression(reader)
+        reader.expect(")")
+    return sample
 
 
 def _is_function(reader: Reader) -> bool:

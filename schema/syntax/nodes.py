@@ -463,12 +463,22 @@ class FromItem(Node):
 
 
 @dataclass(slots=True, eq=False, repr=False)
+class TableSample(Node):
+    """``TABLESAMPLE method (args) REPEATABLE (seed)``."""
+
+    method: tuple[str, ...]
+    args: Sequence[Expression]
+    seed: Expression | None
+
+
+@dataclass(slots=True, eq=False, repr=False)
 class TableRef(FromItem):
     """A table, view or common table by its qualified name, which ends at `end`."""
 
     parts: tuple[str, ...]
     end: int
     only: bool = False
+    sample: TableSample | None = None
 
 
 @dataclass(slots=True, eq=False, repr=False)

@@ -265,7 +265,8 @@ class _ChangeCompiler:
                 if when.has_target:
                     target = f"key, old = {found.key}, {found.old}"
                     lines = self._testing("merge", event) + lines
-                    lines = [target, "if key in seen:", "    merges_twice()", *lines, "seen.add(key)"]
+                    once = ["if key in seen:", "    merges_twice()", *lines, "seen.add(key)"]
+                    lines = [target, *(lines if change.row.is_view else once)]
                 body += [f"if action == {number}:", *indented(lines)]
         return ["seen = set()", *self._loop(found.loop, body or ["pass"])]
 

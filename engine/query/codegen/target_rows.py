@@ -41,7 +41,7 @@ class TargetRows:
         self._find(clauses, choosing)
         self.loop = f"for {self._item} in found:"
         if change.row.is_view:
-            self.key, self.old = "None", streams.rows.tuple_of(change.key, frame)
+            self.key, self.old = "None", streams.rows.tuple_of(change.key[isinstance(change, Merge) :], frame)
         else:
             scan = next(one for one in walk(change.source) if isinstance(one, Scan) and one.rel == change.target_rel)
             self.key = key_of(change.key, streams.expressions(frame))

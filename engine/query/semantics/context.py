@@ -272,21 +272,28 @@ class StatementContext:
         slot.type = target
         return Param(target, False, expr.slot)
 
-    def take_over(self, inner: "StatementContext", view: View) -> None:
+    def take_over(self, inner: "StatementContext", view: View, *, is_read: bool = True) -> None:
         """Adopt the counters, tables and requirements of a view's context. A view reads with its owner's privileges."""
         self.next_rel, self.next_cte = inner.next_rel, inner.next_cte
         self.tables.update(inner.tables)
-        self.require(view, "SELECT")
-        access = self.dictionary.access
-        is_invoker = (view.name, "security_invoker") in access.view_options
-        role = "" if is_invoker else access.acl(ObjectKey("view", view.name)).owner
+        if is_read:
+            self.require(view, "SELECT")
+        role = self.role_in(view)
         self.requirements += [one._replace(role=role) if one.role is None else one for one in inner.requirements]
 
-    def require(self, relation: Table | View, privilege: str) -> None:
-        """Record a privilege that the statement needs."""
+    def role_in(self, view: View) -> str:
+        """The role as which a view reaches its relations. It is empty for the current role."""
+        access = self.dictionary.access
+        is_invoker = (view.name, "security_invoker") in access.view_options
+        return "" if is_invoker else access.acl(ObjectKey("view", view.name)).owner
+
+    def require(self, relation: Table | View, privilege: str, role: str | None = None) -> None:
+        """Record a privilege that the statement needs, or with `role` that a view needs."""
         if privilege != "SELECT" and isinstance(relation, Table) and relation.query is not None:
             raise self.error(None, f'cannot change materialized view "{relation.name}"', sqlstate.WRONG_OBJECT_TYPE)
-        needed = Requirement(ObjectKey("view" if isinstance(relation, View) else "table", relation.name), privilege)
+        needed = Requirement(
+            ObjectKey("view" if isinstance(relation, View) else "table", relation.name), privilege, role
+        )
         if needed not in self.requirements:
             self.requirements.append(needed)
 
@@ -310,9 +317,6 @@ class StatementContext:
             raise NotSupportedError(message, position=node.start, statement=self.text)
         name = self.relation_name(node)
         table = self.dictionary.tables.get(name)
-        view = None if table is not None else self.dictionary.views.get(name)
-        if view is not None:
-            raise self.unsupported(node, f'changing the view "{name}"')
         if table is None:
             raise self.error(
                 node,

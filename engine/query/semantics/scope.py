@@ -38,7 +38,7 @@ class Source:
         optional: an outer join may find no row of it, which makes all its columns nullable.
         marker: a column that is NULL exactly if the outer join found no row.
         is_scalar: it is a function of single values. Its alias then stands for the value instead of a row.
-        joined: the columns, if it is the alias of a join. No plan node provides its `rel` then.
+        joined: the columns, if it is the alias of a join, whose `rel` no plan node provides, or a view being changed.
         origins: those of the columns, unless it is a stored table.
         system: set for a table that has the columns ``ctid``, ``xmin`` and ``xmax``.
         row_type: the composite type of the rows of a view or a function.
@@ -68,11 +68,9 @@ class Source:
 
     def column(self, index: int) -> Expr:
         """The expression for a column that the statement refers to."""
-        if self.joined is not None:
-            return self.joined[index].expr()
         if self.on_read is not None:
             self.on_read()
-        return self.implicit_column(index)
+        return self.implicit_column(index) if self.joined is None else self.joined[index].expr()
 
     def origin(self, index: int, oid_of: Oids) -> Origin | None:
         """The column of a table or view that a column repeats."""

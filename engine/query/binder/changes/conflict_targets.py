@@ -14,14 +14,14 @@ from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Column, Expr, conjuncts
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.padding_keys import padded_definition, unpadded_key
-from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.engine.query.semantics.scope import Scope, Source, table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.table import IndexDef, Table, UniqueKey
 from exdbsql.schema.syntax import nodes as syntax
 
 
-def arbiters(context: StatementContext, node: syntax.OnConflict, table: Table, alias: str) -> tuple[UniqueKey, ...]:
+def arbiters(context: StatementContext, node: syntax.OnConflict, table: Table, target: Source) -> tuple[UniqueKey, ...]:
     """The keys that a conflict target names or matches; none where there is no target.
 
     Raises:
@@ -30,7 +30,7 @@ def arbiters(context: StatementContext, node: syntax.OnConflict, table: Table, a
     if node.constraint is not None:
         found: tuple[UniqueKey, ...] = (_named(context, node, table),)
     else:
-        found = _inferred(context, node, table, alias) if node.elements else ()
+        found = _inferred(context, node, table, target) if node.elements else ()
     concerned = found if node.constraint is not None or node.elements else _constraints(context, table)
     if any(key.deferrable for key in concerned):
         message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters"
@@ -61,11 +61,12 @@ def _named(context: StatementContext, node: syntax.OnConflict, table: Table) -> 
     return found
 
 
-def _inferred(context: StatementContext, node: syntax.OnConflict, table: Table, alias: str) -> tuple[UniqueKey, ...]:
-    source = table_source(table, alias, context.new_rel())
+def _inferred(
+    context: StatementContext, node: syntax.OnConflict, table: Table, source: Source
+) -> tuple[UniqueKey, ...]:
     scope = Scope(context)
     scope.add(source)
-    if alias != bare_name(table.name):  # Unlike in PostgreSQL, the table's own name stays valid.
+    if source.table and source.alias != bare_name(table.name):  # Unlike in PostgreSQL, the table's name stays valid.
         scope.sources.append(table_source(table, bare_name(table.name), source.rel))
     binder = ExpressionBinder(context, scope, QueryBinder(context), "ON CONFLICT")
     for element in node.elements:

@@ -9,7 +9,9 @@ from typing import TypeVar
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.changes.assignments import InsertedRows, Value, updated_row, values_of
 from exdbsql.engine.query.binder.changes.conflict_targets import arbiters
-from exdbsql.engine.query.binder.changes.triggers import firing, has_instead_of, view_as_table
+from exdbsql.engine.query.binder.changes.triggers import firing, view_as_table
+from exdbsql.engine.query.binder.changes.view_assignments import InsertedViewRows, base_names, updated_view_row
+from exdbsql.engine.query.binder.changes.view_targets import TargetViews
 from exdbsql.engine.query.binder.definitions import bound_check, generated_columns
 from exdbsql.engine.query.binder.functions.set_returning import SetCalls
 from exdbsql.engine.query.binder.queries.from_clause import FromBinder
@@ -17,7 +19,7 @@ from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.select_list import bind_targets
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.system.system_columns import key_of, scan_of
-from exdbsql.engine.query.ir.expressions import Column, Const, Expr
+from exdbsql.engine.query.ir.expressions import Column, Const, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import (
     Derived,
     Filter,
@@ -28,6 +30,7 @@ from exdbsql.engine.query.ir.plan import (
     Project,
     Values,
     output_columns,
+    used_rels,
     walk,
 )
 from exdbsql.engine.query.ir.statements import (
@@ -57,8 +60,10 @@ class ChangeBinder:
     """Binds one statement that changes a table. `queries` has the tables of its WITH clause in scope.
 
     Attributes:
-        relation: the table, or a view with INSTEAD OF triggers. `table` then has its columns.
+        views: the updatable views through which the statement reaches its table.
+        table: that table, or the columns of a view with INSTEAD OF triggers.
         target: the old rows of the table.
+        shown: those rows with the columns of the relation that the statement names.
         scan: the plan that reads them with their keys.
         row: the constraints of the new rows.
     """
@@ -66,34 +71,51 @@ class ChangeBinder:
     def __init__(self, queries: QueryBinder, node: syntax.Change, privilege: str | None) -> None:
         self.context = context = queries.context
         self.queries = queries
-        self.relation: Table | View
+        self.views = views = TargetViews(context, node.table, [privilege] if privilege else _merge_events(node))
         self.scan: Plan
-        if (view := _view_with_triggers(context, node, privilege)) is None:
-            self.relation = self.table = context.table(node.table, privilege)
+        if isinstance(views.base, Table):
+            self.table = views.base
             self.target = self._source(alias_of(node.table), context.new_rel())
             self.scan = scan_of(self.target, keyed=self.table.primary_key is None)
         else:
-            self.relation, self.table = view, view_as_table(context.dictionary, view)
-            self._read_view(node)
-            context.require(view, str(privilege))
-        self.row = _checked_row(context, self.table)
+            self.table = view_as_table(context.dictionary, views.base)
+            self._read_view(node, views.base)
+        if privilege is not None:
+            views.require(privilege)
+        self.row, self.shown = _checked_row(context, self.table), self.target
+        if views.layers:
+            self._apply_views(node)
 
-    def _read_view(self, node: syntax.Change) -> None:
+    def _read_view(self, node: syntax.Change, view: View) -> None:
         """Set `target` and `scan`. SELECT on the view is required only if the statement reads a column."""
-        context, scope = self.context, Scope(self.context)
-        known = len(context.requirements)
-        self.scan = FromBinder(context, scope, self.queries).item(node.table)
-        self.target = self._source(alias_of(node.table), scope.relations[0].rel)
+        context, known = self.context, len(self.context.requirements)
+        self.target = target = self._source(alias_of(node.table), context.new_rel())
+        self.scan = FromBinder(context, Scope(context), self.queries).view(view, target.alias, target.rel, node.table)
         needed = [] if isinstance(node, syntax.Insert) else context.requirements[known:]
         context.requirements[known:] = [one for one in needed if one.key.name != self.table.name]
+
+    def _apply_views(self, node: syntax.Change) -> None:
+        """Add the conditions of the updatable views to `scan` and `row`."""
+        if not isinstance(node, syntax.Insert):
+            old = self.views.row(self.target)
+            self.shown, filters = old.source, self.views.filters(old)
+            self.scan = Filter(self.scan, filters) if filters else self.scan
+        if not isinstance(node, syntax.Delete):
+            checks = self.views.write_checks(self._written())
+            self.row = replace(self.row, write_checks=(*self.row.write_checks, *checks))
+
+    def _written(self, xmax: Expr | None = None) -> Source:
+        written = self._source(self.target.alias, self.row.row_rel)
+        written.system = SystemColumns(None if self.target.system is None else self.target.system.row_id, xmax)
+        return written
 
     def _source(self, alias: str, rel: int) -> Source:
         """A source for rows of the target. A reference to one of its columns requires SELECT."""
         source = table_source(self.table, alias, rel)
-        source.on_read = lambda: self.context.require(self.relation, "SELECT")
+        source.on_read = lambda: self.views.require("SELECT")
         return source
 
-    def _key(self) -> tuple[Expr, ...]:
+    def key(self) -> tuple[Expr, ...]:
         """What identifies a row of the target. For a view, that is the whole row."""
         if self.row.is_view:
             return tuple(map(self.target.implicit_column, range(len(self.table.columns))))
@@ -101,9 +123,25 @@ class ChangeBinder:
 
     def with_triggers(self, change: C, assignments: Sequence[syntax.Assignment] = ()) -> C:
         """The change with the triggers that it may fire."""
-        columns = [column.name for assignment in assignments for column in assignment.columns]
-        found = firing(self.context.dictionary, self.table, events_of(change), columns)
+        found = firing(self.context.dictionary, self.table, events_of(change), self.assigned(assignments))
         return change if found is None else replace(change, row=replace(change.row, firing=found))
+
+    def assigned(self, assignments: Sequence[syntax.Assignment]) -> list[str]:
+        """The columns of the table that SET names."""
+        names = [column.name for assignment in assignments for column in assignment.columns]
+        return base_names(self.views.layers, self.table, names) if self.views.layers else names
+
+    def inserted_rows(self, binder: ExpressionBinder, node: syntax.Insert | syntax.MergeWhen) -> InsertedRows:
+        """What makes rows of the table from the values of an INSERT."""
+        if self.views.layers:
+            return InsertedViewRows(binder, self.views.layers, self.table, node)
+        return InsertedRows(binder, self.table, node.columns, node.overriding)
+
+    def updated_row(self, binder: ExpressionBinder, assignments: Sequence[syntax.Assignment]) -> tuple[Expr, ...]:
+        """The row of the table after SET."""
+        if self.views.layers:
+            return updated_view_row(binder, self.views.layers, assignments, self.target)
+        return updated_row(binder, assignments, self.target)
 
     def binder(self, scope: Scope, clause: str) -> ExpressionBinder:
         """A binder for the expressions of one clause."""
@@ -114,7 +152,7 @@ class ChangeBinder:
     def insert(self, node: syntax.Insert) -> Insert:
         """INSERT INTO ... VALUES, SELECT, or DEFAULT VALUES."""
         self.target.system = SystemColumns()  # ON CONFLICT finds rows without a scan.
-        rows = InsertedRows(self.binder(Scope(self.context), "INSERT"), self.table, node.columns, node.overriding)
+        rows = self.inserted_rows(self.binder(Scope(self.context), "INSERT"), node)
         query = node.source
         source: Plan
         if query is None:
@@ -159,9 +197,10 @@ class ChangeBinder:
 
     def _conflict(self, node: syntax.OnConflict) -> OnConflict:
         context, table = self.context, self.table
-        keys = arbiters(context, node, table, self.target.alias)
+        self.shown = self.views.row(self.target).source
+        keys = arbiters(context, node, table, self.shown)
         if keys:
-            context.require(table, "SELECT")
+            self.views.require("SELECT")
         if not node.assignments:
             if node.where is not None:  # Unlike in PostgreSQL, this condition is accepted. It has no effect.
                 self.binder(self._target_scope(), "ON CONFLICT").condition(node.where)
@@ -169,14 +208,15 @@ class ChangeBinder:
         if not keys:
             message = "ON CONFLICT DO UPDATE requires inference specification or constraint name"
             raise context.error(node, message, sqlstate.SYNTAX_ERROR)
-        context.require(table, "UPDATE")
+        self.views.require("UPDATE")
         excluded = self._source("excluded", context.new_rel())
         excluded.nullable = [True] * len(table.columns)
+        excluded = self.views.row(excluded).source
         scope = self._target_scope()
         scope.relations.append(excluded)
         scope.sources.append(excluded)
         binder = self.binder(scope, "ON CONFLICT")
-        new_row = updated_row(binder, node.assignments, self.target)
+        new_row = self.updated_row(binder, node.assignments)
         condition = None if node.where is None else binder.condition(node.where)
         return OnConflict(keys, self.target.rel, excluded.rel, new_row, condition)
 
@@ -185,10 +225,10 @@ class ChangeBinder:
     def update(self, node: syntax.Update) -> Update:
         """UPDATE ... SET ... [FROM ...] [WHERE ...]."""
         scope, source = self._joined(node.from_)
-        new_row = updated_row(self.binder(scope, "UPDATE"), node.assignments, self.target)
+        new_row = self.updated_row(self.binder(scope, "UPDATE"), node.assignments)
         source = self._filtered(node.where, scope, source)
         returning = self.returning(node, scope)
-        update = Update(self.row, source, self.target.rel, self._key(), new_row, bool(node.from_), returning)
+        update = Update(self.row, source, self.target.rel, self.key(), new_row, bool(node.from_), returning)
         return self.with_triggers(update, node.assignments)
 
     def delete(self, node: syntax.Delete) -> Delete:
@@ -196,37 +236,45 @@ class ChangeBinder:
         scope, source = self._joined(node.from_)
         source = self._filtered(node.where, scope, source)
         returning = self.returning(node, scope)
-        return self.with_triggers(Delete(self.row, source, self.target.rel, self._key(), bool(node.from_), returning))
+        return self.with_triggers(Delete(self.row, source, self.target.rel, self.key(), bool(node.from_), returning))
 
     def _target_scope(self) -> Scope:
         scope = Scope(self.context)
-        scope.add(self.target)
+        scope.add(self.shown)
         return scope
 
     def _joined(self, from_: Sequence[syntax.FromItem]) -> tuple[Scope, Plan]:
         scope = self._target_scope()
         if not from_:
             return scope, self.scan
-        return scope, Join("inner", self.scan, FromBinder(self.context, scope, self.queries).bind(from_), ())
+        others = FromBinder(self.context, scope, self.queries).bind(from_)
+        if self.views.layers and self.target.rel in used_rels(others):  # It could see rows behind a security barrier.
+            message = f'invalid reference to FROM-clause entry for table "{self.target.alias}"'
+            raise self.context.error(from_[0], message, sqlstate.INVALID_COLUMN_REFERENCE)
+        return scope, Join("inner", self.scan, others, ())
 
     def _filtered(self, where: syntax.Expression | None, scope: Scope, source: Plan) -> Plan:
-        return source if where is None else Filter(source, (self.binder(scope, "WHERE").condition(where),))
+        if where is None:
+            return source
+        conditions = self.views.guarded(conjuncts(self.binder(scope, "WHERE").condition(where)), self.target.rel)
+        if isinstance(source, Filter):
+            return Filter(source.child, (*source.conditions, *conditions))
+        return Filter(source, tuple(conditions))
 
     def returning(self, node: syntax.Change, joined: Scope | None, before: Scope | None = None) -> Returning | None:
         """RETURNING sees the new row in place of the target, the other relations of `joined`, and those `before` it."""
         if not node.returning:
             return None
         context, scope = self.context, Scope(self.context) if before is None else before.copy()
-        written = self._source(self.target.alias, self.row.row_rel)
         is_upsert = isinstance(node, syntax.Insert) and node.conflict is not None and node.conflict.assignments
-        mark = Column(XID, False, written.rel, len(written.names), "xmax")
+        mark = Column(XID, False, self.row.row_rel, len(self.table.columns), "xmax")
         xmax = mark if is_upsert else None if isinstance(node, (syntax.Delete, syntax.Merge)) else Const(XID, False, 0)
-        written.system = SystemColumns(None if self.target.system is None else self.target.system.row_id, xmax)
+        written = self.views.row(self._written(xmax)).source
         scope.add(written)
         if joined is not None:
             scope.relations += joined.relations[1:]
             scope.sources += joined.sources[1:]
-            scope.visible += joined.visible[len(self.table.columns) :]
+            scope.visible += joined.visible[len(written.names) :]
         action = Column(TEXT, False, written.rel, mark.index + 1, "merge_action")
         context.made["merge action"] = action if isinstance(node, syntax.Merge) else None
         outputs = bind_targets(self.binder(scope, "RETURNING"), node.returning)
@@ -240,17 +288,9 @@ class ChangeBinder:
         return Returning(tuple(exprs), tuple(columns), any(part in (mark, action) for part in walk(tuple(exprs))))
 
 
-def _view_with_triggers(context: StatementContext, node: syntax.Change, event: str | None) -> View | None:
-    """The view that a statement changes, or None for a table. `event` is None for MERGE."""
-    name = context.relation_name(node.table)
-    if name in context.dictionary.tables or (view := context.view(node.table)) is None:
-        return None
-    if has_instead_of(context.dictionary, view, event):
-        return view
-    error = context.unsupported(node.table, f'changing the view "{name}"')
-    if event is not None:
-        error.hint = f"Change its tables, or give the view an INSTEAD OF {event} trigger."
-    raise error
+def _merge_events(node: syntax.Change) -> list[str]:
+    assert isinstance(node, syntax.Merge)
+    return [when.action.upper() for when in node.whens if when.action != "nothing"]
 
 
 def _checked_row(context: StatementContext, table: Table) -> CheckedRow:

@@ -1,10 +1,9 @@
 """Binds MERGE: the join of source and target, and the action of each WHEN clause."""
 
-from exdbsql.engine.query.binder.changes.assignments import InsertedRows, updated_row, values_of
+from exdbsql.engine.query.binder.changes.assignments import values_of
 from exdbsql.engine.query.binder.changes.dml import ChangeBinder
 from exdbsql.engine.query.binder.queries.from_clause import FromBinder
 from exdbsql.engine.query.binder.queries.joins import made_optional
-from exdbsql.engine.query.binder.system.system_columns import key_of
 from exdbsql.engine.query.ir.expressions import Column, Const, conjuncts
 from exdbsql.engine.query.ir.plan import Derived, Join, OutputColumn, Plan, Values
 from exdbsql.engine.query.ir.statements import Merge, MergeWhen
@@ -19,24 +18,29 @@ def bind_merge(changes: ChangeBinder, node: syntax.Merge) -> Merge:
     source_scope = Scope(context)
     source = FromBinder(context, source_scope, changes.queries).bind([node.source])
     scope = source_scope.copy()
-    scope.add(changes.target)
+    scope.add(changes.shown)
     scope.check_names(0, len(source_scope.sources), node.table)
-    source_scope.out_of_reach = [changes.target]
-    condition = tuple(conjuncts(changes.binder(scope, "MERGE/ON").condition(node.on)))
+    source_scope.out_of_reach = [changes.shown]
+    on = conjuncts(changes.binder(scope, "MERGE/ON").condition(node.on))
+    condition = tuple(changes.views.guarded(on, changes.target.rel))
     target_scope = Scope(context, out_of_reach=source_scope.sources)
-    target_scope.add(changes.target)
+    target_scope.add(changes.shown)
     scopes = {"matched": scope, "not matched": source_scope, "not matched by source": target_scope}
     whens = tuple(_when(changes, when, scopes[when.match]) for when in node.whens)
     for when in whens:
-        context.require(changes.table, "SELECT" if when.action == "nothing" else when.action.upper())
+        changes.views.require("SELECT" if when.action == "nothing" else when.action.upper())
+    scan, key = changes.scan, changes.key()
+    if changes.row.is_view:  # Any of its columns may be NULL.
+        scan, is_found = _marked(Scope(context), scan)
+        key = is_found, *key
     keeps_source, marker = not all(when.has_target for when in whens), None
     if all(when.has_source for when in whens):
-        plan = Join("left" if keeps_source else "inner", source, changes.scan, condition)
+        plan = Join("left" if keeps_source else "inner", source, scan, condition)
     else:
         source, marker = _marked(source_scope, source)
-        plan = Join("full" if keeps_source else "left", changes.scan, source, condition)
+        plan = Join("full" if keeps_source else "left", scan, source, condition)
     returning = changes.returning(node, None, before=source_scope)
-    merge = Merge(changes.row, plan, changes.target.rel, key_of(changes.target), whens, returning, marker)
+    merge = Merge(changes.row, plan, changes.target.rel, key, whens, returning, marker)
     return changes.with_triggers(merge, [one for when in node.whens for one in when.assignments])
 
 
@@ -55,9 +59,9 @@ def _when(changes: ChangeBinder, node: syntax.MergeWhen, scope: Scope) -> MergeW
     binder = changes.binder(scope, "MERGE WHEN")
     condition = None if node.condition is None else binder.condition(node.condition)
     if node.action == "update":
-        return MergeWhen(*sides, "update", condition, updated_row(binder, node.assignments, changes.target))
+        return MergeWhen(*sides, "update", condition, changes.updated_row(binder, node.assignments))
     if node.action == "insert":
-        rows = InsertedRows(binder, changes.table, node.columns, node.overriding)
+        rows = changes.inserted_rows(binder, node)
         new = (
             rows.defaults()
             if node.values is None

@@ -24,7 +24,8 @@ from exdbsql.schema.syntax.parse import parse_statement
 
 def view_as_table(dictionary: Dictionary, view: View) -> Table:
     """A table with the columns of a view."""
-    columns = tuple(model.Column(name, kind) for name, kind in view_row_type(dictionary, view).attributes or ())
+    attributes, defaults = view_row_type(dictionary, view).attributes or (), dict(view.defaults)
+    columns = tuple(model.Column(name, kind, default=defaults.get(name)) for name, kind in attributes)
     return Table(0, view.name, TableKind.LOCAL, columns)
 
 

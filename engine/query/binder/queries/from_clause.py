@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from exdbsql.engine.query.binder.functions.table_functions import FunctionsInFrom
 from exdbsql.engine.query.binder.queries.joins import JoinBinder
 from exdbsql.engine.query.binder.queries.locking_clauses import InheritedClause, Locking, locked_tables
+from exdbsql.engine.query.binder.queries.table_sample import sampled
 from exdbsql.engine.query.binder.routines.variables import transition_table
 from exdbsql.engine.query.binder.row_types import type_of_view
 from exdbsql.engine.query.binder.system.system_columns import needs_row_ids, scan_of
@@ -66,7 +67,7 @@ class FromBinder:
     def item(self, node: syntax.FromItem) -> Plan:
         """One item of FROM, added to the scope."""
         if isinstance(node, syntax.TableRef):
-            return self._table(node)
+            return self._table(node) if node.sample is None else sampled(self, self._table(node), node.sample)
         if isinstance(node, syntax.Join):
             return JoinBinder(self).bind(node)
         if isinstance(node, syntax.DerivedTable):
@@ -95,7 +96,7 @@ class FromBinder:
         if system is not None:
             return system
         view = self.context.view(node)
-        plan = self._stored_table(alias, rel, node) if view is None else self._view(view, alias, rel, node)
+        plan = self._stored_table(alias, rel, node) if view is None else self.view(view, alias, rel, node)
         if self.context.name_log is not None:
             self.context.name_log.relations[node] = self.context.relation_name(node), self.scope.relations[-1]
         return plan
@@ -105,7 +106,7 @@ class FromBinder:
         source = table_source(table, alias, rel)
         source.names = renamed(self.context, source.names, node.alias)
         self.scope.add(source)
-        return scan_of(source, keyed=needs_row_ids(self.context, table))
+        return scan_of(source, keyed=table.primary_key is None if node.sample else needs_row_ids(self.context, table))
 
     @overridable
     def function_view(self, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
@@ -124,7 +125,7 @@ class FromBinder:
         source.schemas, source.origins = ("pg_catalog",), _own_columns(CATALOGS.get(name, 0), source)
         return Derived(rel, plan, alias, len(source.names))
 
-    def _view(self, view: View, alias: str, rel: int, node: syntax.TableRef) -> Plan:
+    def view(self, view: View, alias: str, rel: int, node: syntax.TableRef) -> Plan:
         """A view is its query, bound for itself: it sees neither the statement's literals nor its common tables."""
         inherited = self._inherited(alias, is_view=True)
         inner, plan = self.queries.bind_text(view.query, rel, inherited)

@@ -14,6 +14,7 @@ from exdbsql.engine.query.ir.expressions import Column, Expr, IsNull, true
 from exdbsql.engine.query.ir.plan import (
     CteScan,
     Derived,
+    Filter,
     FunctionScan,
     Join,
     OutputColumn,
@@ -84,6 +85,8 @@ def _with_constant_columns(scope: Scope, plan: Plan, sources: dict[int, Source])
     if isinstance(plan, Join):
         left, right = (_with_constant_columns(scope, side, sources) for side in (plan.left, plan.right))
         return replace(plan, left=left, right=right)
+    if isinstance(plan, Filter):
+        return replace(plan, child=_with_constant_columns(scope, plan.child, sources))
     if not isinstance(plan, (Scan, Derived, CteScan, FunctionScan)) or plan.rel not in sources:
         return plan
     source, rel = sources[plan.rel], scope.context.new_rel()

@@ -21,6 +21,7 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, conjuncts, true
+from exdbsql.engine.query.ir.leakproof import is_leakproof
 from exdbsql.engine.query.ir.plan import (
     CHILD_FIELDS,
     Cut,
@@ -49,7 +50,6 @@ from exdbsql.engine.query.rules.conditions.constant_conditions import simplified
 from exdbsql.engine.query.rules.conditions.group_conditions import may_fail_by_row, selects_whole_groups
 from exdbsql.engine.query.rules.conditions.guarantees import guaranteed, map_relations
 from exdbsql.engine.query.rules.conditions.implied_conditions import implied
-from exdbsql.engine.query.rules.conditions.leakproof import is_leakproof
 from exdbsql.engine.query.rules.conditions.pushdown import push
 from exdbsql.engine.query.rules.subqueries.flatten import MOST_COPIED_NODES
 from exdbsql.schema.base.recursion import recursive

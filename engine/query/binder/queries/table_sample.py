@@ -1,0 +1,51 @@
+"""Binds TABLESAMPLE as a filter of the scan. There are no pages, so SYSTEM chooses single rows as BERNOULLI does."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.system.system_columns import key_of
+from exdbsql.engine.query.ir.expressions import Call, Expr, ScalarSubquery
+from exdbsql.engine.query.ir.plan import Filter, OneRow, OutputColumn, Plan, Project
+from exdbsql.engine.query.library.sampling import is_sampled, sample_fraction, sample_seed
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.scope import Scope
+from exdbsql.schema import sqlstate
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import BOOLEAN, DOUBLE, SqlType
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.queries.from_clause import FromBinder
+
+
+def sampled(from_: FromBinder, scan: Plan, node: syntax.TableSample) -> Plan:
+    """A sample of the relation that was added to the scope last."""
+    context, source, method = from_.context, from_.scope.relations[-1], ".".join(node.method)
+    if source.table is None or source.system is None:
+        raise context.unsupported(node, "TABLESAMPLE on a relation other than a stored table or materialized view")
+    if method.removeprefix("pg_catalog.") not in ("system", "bernoulli"):
+        raise context.error(node, f"tablesample method {method} does not exist", sqlstate.UNDEFINED_OBJECT)
+    if len(node.args) != 1:
+        raise context.error(node, f"tablesample method {method} requires 1 argument, not {len(node.args)}", "2202H")
+    binder = ExpressionBinder(context, Scope(context, from_.scope.parent), from_.queries, "TABLESAMPLE")
+    percentage, *repeatable = (
+        operators.assigned(context, one, binder.bind(one), DOUBLE, "TABLESAMPLE")
+        for one in (node.args[0], node.seed)
+        if one is not None
+    )
+    fraction = _once(_call(DOUBLE, sample_fraction, percentage))
+    seed = _once(_call(DOUBLE, sample_seed, *repeatable, volatility="immutable" if repeatable else "volatile"))
+    return Filter(scan, (_call(BOOLEAN, is_sampled, fraction, seed, *key_of(source)),))
+
+
+def _call(result: SqlType, function: Callable[..., Any], *args: Expr, volatility: str = "immutable") -> Call:
+    name = function.__name__
+    template = f"{name}({', '.join(f'{{{i}}}' for i in range(len(args)))})"
+    return Call(result, False, name, template, args, strict=False, names=((name, function),), volatility=volatility)
+
+
+def _once(value: Call) -> Expr:
+    """A subquery is not evaluated again for each row."""
+    return ScalarSubquery(DOUBLE, True, Project(OneRow(), (value,), (OutputColumn(value.name, DOUBLE, False),), 1))
