@@ -50,6 +50,16 @@ Writes = Mapping[Key, Row | None]
 Select = Callable[[Iterable[Any]], list[Any]]
 
 
+class Places:
+    """`epoch` is replaced after any store has moved between memory and disk, which outdates summaries of many stores."""
+
+    def __init__(self) -> None:
+        self.epoch = object()
+
+
+PLACES: Final = Places()
+
+
 class View:
     """A snapshot and the reader's own writes. A store may set `scan_state`, to keep data between index reads."""
 

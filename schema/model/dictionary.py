@@ -94,6 +94,7 @@ class Dictionary:
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
         shared_column_ids: like `column_ids`, but equal on all nodes. They cover the same DDL as `layouts`.
         shared_cache: one dict for a dictionary and all that derive from it. Its values must suit any of them.
+        cache: what was computed from this dictionary alone.
     """
 
     tables: PersistentMap[str, Table] = field(default_factory=PersistentMap)
@@ -120,6 +121,7 @@ class Dictionary:
         default_factory=PersistentMap, compare=False, repr=False, kw_only=True
     )
     shared_cache: dict[str, Any] = field(default_factory=dict, compare=False, repr=False, kw_only=True)
+    cache: dict[Any, Any] = field(default_factory=dict, init=False, compare=False, repr=False)
     # A copy inherits the lookups of its original, and brings them up to date when it first uses them.
     _structure: Lookup = field(default=Lookup(structural_terms), compare=False, repr=False)
     _references: Lookup = field(default=Lookup(textual_terms), compare=False, repr=False)

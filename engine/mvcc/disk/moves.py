@@ -22,6 +22,7 @@ from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.dots import DotsMove, move_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.gc_tuning import untrack_each
+from exdbsql.engine.mvcc.storage import PLACES
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row, links, row_at
 
@@ -160,6 +161,7 @@ class MoveToMemory(Move):
         store.apply, store.__class__ = compile_and_apply, TableStore
         for index in self._indexes:
             index.bucket_of = index._buckets.get
+        PLACES.epoch = object()
 
 
 def is_settled(store: TableStore) -> bool:

@@ -28,7 +28,7 @@ from exdbsql.engine.mvcc.history import forget_predecessors
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.journal import Journal
 from exdbsql.engine.mvcc.shortcuts import Shortcuts
-from exdbsql.engine.mvcc.storage import NEWEST, Inheritance, Select, Writes
+from exdbsql.engine.mvcc.storage import NEWEST, PLACES, Inheritance, Select, Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row, row_at
 from exdbsql.schema.base.allocator import release_when_quiet
@@ -59,6 +59,7 @@ class DiskStore(TableStore):
         self.newest, self.apply = contents.get, DiskStore._apply
         for index in indexes:
             index.bucket_of = index_reads.Buckets(index).get
+        PLACES.epoch = object()
 
     def adopt_indexes(self, indexes: Mapping[str, Index]) -> None:
         super().adopt_indexes(indexes)

@@ -5,7 +5,7 @@ from itertools import product
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.engine.query.library.text_hash import hash_text, hash_text_extended
+from exdbsql.schema.base.jenkins_hash import hash_text, hash_text_extended
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, SqlType
 
