@@ -18,6 +18,7 @@ from exdbsql.engine.ddl.definition_changes import is_same_table, only_renames, o
 from exdbsql.engine.ddl.new_columns import computes_values, fill, volatile_column, with_key_last
 from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.proven_keys import proven_keys
+from exdbsql.engine.ddl.referenced_partitions import check_unreferenced, shrunk_references
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn import constraints
@@ -115,6 +116,8 @@ def _with_tables(
     after = replace(after, graph=relinked(catalog.graph, made, replaced, after.store_of))
     for action in actions:
         _check_new_references(transaction, after, action)
+    for reference, former, lost in shrunk_references(catalog.graph, after.graph):
+        check_unreferenced(reference, former, lost, _referencing_rows(transaction, after, reference))
     return after
 
 
@@ -178,19 +181,24 @@ def _has_only_nulls(catalog: PrivateCatalog, reference: Reference) -> bool:
     return altered is not None and all(altered.mapping.sources[at].is_null for at in reference.child_positions)
 
 
-def _check_reference(transaction: "Transaction", catalog: PrivateCatalog, reference: Reference) -> None:
+def _referencing_rows(transaction: "Transaction", catalog: PrivateCatalog, reference: Reference) -> Iterable[Row]:
     child = reference.child
     if not transaction.can_read(child):
         raise constraints.altered_table_conflict(child.name)
-    rows = _rows_of(transaction, child, catalog.altered.get(child.definition.id))
-    _check_rows(transaction, catalog, reference, rows, catalog.origin_of(child).count())
+    return _rows_of(transaction, child, catalog.altered.get(child.definition.id))
+
+
+def _check_reference(transaction: "Transaction", catalog: PrivateCatalog, reference: Reference) -> None:
+    rows = _referencing_rows(transaction, catalog, reference)
+    _check_rows(transaction, catalog, reference, rows, catalog.origin_of(reference.child).count())
 
 
 def _check_rows(
     transaction: "Transaction", catalog: PrivateCatalog, reference: Reference, rows: Iterable[Row], count: int
 ) -> None:
     for some in in_slices(transaction, f"checking constraint {reference.key.name}", rows, count):
-        catalog.filled(reference.parent.definition.id)
+        for store in reference.parent_stores:
+            catalog.filled(store.definition.id)
         check_parents(transaction, reference, some)
 
 

@@ -12,6 +12,7 @@ from exdbsql.engine.ddl.column_ids import with_column_ids
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
 from exdbsql.engine.ddl.layouts import layouts_after
 from exdbsql.engine.ddl.node_local_rows import carry_dots
+from exdbsql.engine.ddl.referenced_partitions import shrunk_references
 from exdbsql.engine.ddl.stores import Verifies, altered_store, indexes_for, new_store
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
@@ -132,17 +133,23 @@ def check_references(
         IntegrityError: 23503.
         ConflictError: the key is NOT VALID, so its new orphans cannot be told from the old ones.
     """
-    for change in resolved.tables:
-        for reference in _relied_on(database, schema_change, change, written):
-            child, parent = reference.child.definition.id, reference.parent.definition.id
-            is_unchecked = reference.key.deferrable and parent == change.table_id and parent in written
-            if not reference.key.is_valid and has_changed(child):
-                raise constraints.changed_source_conflict(reference.child.name)
-            is_outdated = reference.key.is_valid and (is_unchecked or has_changed(child) or has_changed(parent))
-            if is_outdated and validate_rows(reference, written) is not None:
-                tolerated = {*waivers.get(reference.name, ()), *_former_orphans(database, reference)}
-                if (violation := violation_except(reference, written, tolerated)) is not None:
-                    raise violation
+    relied_on = [
+        (one, change.table_id)
+        for change in resolved.tables
+        for one in _relied_on(database, schema_change, change, written)
+    ]
+    relied_on += [(one, 0) for one, _, _ in shrunk_references(database.links, schema_change.links)]
+    for reference, table_id in relied_on:
+        child, parent = reference.child.definition.id, reference.parent.definition.id
+        is_unchecked = reference.key.deferrable and parent == table_id and parent in written
+        if not reference.key.is_valid and has_changed(child):
+            raise constraints.changed_source_conflict(reference.child.name)
+        tables = child, *(store.definition.id for store in reference.parent_stores)
+        is_outdated = reference.key.is_valid and (is_unchecked or any(map(has_changed, tables)))
+        if is_outdated and validate_rows(reference, written) is not None:
+            tolerated = {*waivers.get(reference.name, ()), *_former_orphans(database, reference)}
+            if (violation := violation_except(reference, written, tolerated)) is not None:
+                raise violation
 
 
 def _former_orphans(database: SchemaOwner, reference: Reference) -> Iterator[object]:

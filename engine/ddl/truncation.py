@@ -22,6 +22,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.model.ddl_statements import NoEffect
+from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.table import REPLICATED, TableKind
 
 FEW_ROWS: Final = 1000
@@ -42,7 +43,7 @@ def replaceable(database: EngineState, transaction: Transaction, stores: Collect
     if not (is_standalone or database.sends_keys):  # below feature level 3
         return []
     for parent in found:  # A deletion of each row would leave the children that are inserted concurrently.
-        children = {table.name for table, _ in transaction.dictionary.referencing(parent.name)}
+        children = {table.name for table, _ in keys_to_rows(transaction.dictionary, parent.name)}
         found += [store for store in allowed if store.name in children and store not in found]
     return found
 

@@ -14,6 +14,7 @@ from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.ir.expressions import Column, Expr, Param, ParamList
 from exdbsql.engine.query.ir.plan import Join, ParamRows, Plan, PointAccess, Project, Scan, Values, rewrite, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update, as_tuple
+from exdbsql.schema.model.partition_references import keys_to_rows
 
 _REL: Final = 1_000_000
 """The relation of the parameters. A change of one row has only a few others."""
@@ -74,7 +75,7 @@ def compile_batch(bound: BoundStatement, width: int, catalog: Catalog) -> Batch 
 def _checks_other_runs(insert: Insert, catalog: Catalog) -> bool:
     """Whether a later run of an upsert could hide a violation: it adds a referenced row or updates a checked column."""
     name = insert.row.table.name
-    if any(table.name == name for table, _ in catalog.dictionary.referencing(name)):
+    if any(table.name == name for table, _ in keys_to_rows(catalog.dictionary, name)):
         return True
     return queues_events(insert, catalog) or bool(final_checks(insert, catalog, only_updates=True))
 

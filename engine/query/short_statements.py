@@ -69,6 +69,8 @@ from exdbsql.engine.query.rules.access.index_conditions import is_null_value
 from exdbsql.engine.query.rules.access.index_searches import served_filters
 from exdbsql.engine.txn.session_sequences import plain_name
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.partition_references import keys_to_rows
+from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.table import ONLY_CHECKS, ForeignKey, Sequence, Table
 
 MAX_ROWS: Final = 100
@@ -215,9 +217,10 @@ def _is_quick(parts: Any, sequences: Dictionary | None = None, calls: frozenset[
 
 def _expressions(change: Insert | Update | Delete, dictionary: Dictionary) -> Iterable[Any]:
     row = change.row
-    for definition in dictionary.indexes_of(row.table.name):
-        index = bound_index(row.table, definition, dictionary)
-        yield from (index.parts, index.where)
+    for table in subtree_of(dictionary, row.table):
+        for definition in dictionary.indexes_of(table.name):
+            index = bound_index(table, definition, dictionary)
+            yield from (index.parts, index.where)
     yield from (change.source, *(check for _, check in row.checks), *(value for _, value in row.generated))
     yield from (check.condition for check in row.write_checks)
     if change.returning is not None:
@@ -237,7 +240,9 @@ def _is_referred_to(change: Insert | Update | Delete, dictionary: Dictionary) ->
     if isinstance(change, Insert) and (change.conflict is None or change.conflict.new_row is None):
         return False
     table = change.row.table
-    references = dictionary.referencing(table.name)
+    references = keys_to_rows(dictionary, table.name)
+    if table.partition_key is not None:
+        return bool(references)
     if not isinstance(change, Update):
         return any(isinstance(change, Insert) or not _is_one_lookup(dictionary, *one) for one in references)
     names = {name for _, key in references for name in key.parent_columns}

@@ -161,7 +161,7 @@ class _PrivateLinks(Mapping[TableStore, tuple[Reference, ...]]):
     def __getitem__(self, store: TableStore) -> tuple[Reference, ...]:
         references = self._references[store]
         for reference in references:
-            for end in (reference.child, reference.parent):
+            for end in (reference.child, *reference.parent_stores):
                 if end.definition.id in self._altered:
                     self._altered[end.definition.id].filled()
         return references

@@ -323,7 +323,7 @@ def _is_undisturbed(database: CertifiedTables, write_set: WriteSet) -> bool:
     """Whether rules 4 and 5 would read the same definitions and rows as the origin's checks have."""
     history, links, position = database.certification, database.links, write_set.snapshot_position
     stores = [store for table in write_set.tables if (store := database.tables_by_id.get(table.table_id)) is not None]
-    parents = [one.parent for store in stores for one in links.outgoing.get(store, ())]
+    parents = [end for store in stores for one in links.outgoing.get(store, ()) for end in one.parent_stores]
     children = [one.child for store in stores for one in links.incoming.get(store, ())]
     return history.summary.defined_at <= position and not any(
         history.has_changed(store.definition.id, position) for store in (*stores, *parents, *children)

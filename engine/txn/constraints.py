@@ -8,7 +8,7 @@ Three checks preserve constraint integrity (R1) under any interleaving:
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
-from typing import Any, Final
+from typing import Any, Final, NoReturn
 
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.batches import batches_of
@@ -23,7 +23,7 @@ from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.table import IndexColumn
-from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION, UNIQUE_VIOLATION
+from exdbsql.schema.sqlstate import CHECK_VIOLATION, EXCLUSION_VIOLATION, UNIQUE_VIOLATION
 
 _MANY: Final = 8
 """So many rows are looked at together first."""
@@ -100,6 +100,13 @@ def unique_conflict(violation: IntegrityError) -> ConflictError:
         detail=violation.detail,
         hint="Run the transaction again.",
         table=violation.table,
+    )
+
+
+def partition_violation(table: str) -> NoReturn:
+    """Raise 23514 for a row outside the bounds of a partition."""
+    raise IntegrityError(
+        f'new row for relation "{table}" violates partition constraint', sqlstate=CHECK_VIOLATION, table=table
     )
 
 

@@ -17,6 +17,7 @@ DISTRIBUTED rows that it references (`rely`).
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from itertools import islice
 from typing import Final
 
@@ -67,7 +68,7 @@ def reference_violation(
     )
     for reference in touched:
         newest = max(reference.child.changed_at, reference.parent.changed_at)
-        if snapshot is not None and newest <= snapshot and not reference.key.deferrable:
+        if snapshot is not None and newest <= snapshot and not reference.key.deferrable and reference.tree is None:
             continue
         violation = _violation(reference, written, waivers.get(reference.name, ()), part, runs_again=runs_again)
         if violation is not None:
@@ -97,11 +98,14 @@ def links_to_recheck(
     def is_needed(reference: Reference) -> bool:
         if reference.key.is_valid or reference.key.deferrable:
             return True
-        child, parent = before.get(reference.child.definition.id), before.get(reference.parent.definition.id)
+        child, parent = (
+            before.get(reference.child.definition.id),
+            before.get((reference.whole or reference).parent.definition.id),
+        )
         if child is None or parent is None:
             return False
         existed = any(key.parent == parent.name for key in child.definition.foreign_keys)  # under any name
-        return existed and (has_changed(child) or has_changed(parent))
+        return existed and (has_changed(child) or has_changed(parent) or reference.tree is not None)
 
     return ForeignKeyGraph(
         {store: tuple(filter(is_needed, links.outgoing.get(store, ()))) for store in written},
@@ -117,11 +121,11 @@ def _violation(
     *,
     runs_again: bool,
 ) -> IntegrityError | ConflictError | None:
-    children, parents = written.get(reference.child, {}), written.get(reference.parent, {})
+    children = written.get(reference.child, {})
     checked = written if part is None else dict([part])
-    is_made = _made_values(reference, parents, waived)
-    for batch in batches_of(checked.get(reference.child, {})):
-        for value in _new_orphans(reference, batch, children, parents, is_made):
+    is_made = _made_values(reference, written.get, waived)
+    for batch in batches_of(checked.get(reference.child, {})) if reference.whole is None else ():
+        for value in _new_orphans(reference, batch, written, is_made):
             return reference.missing_parent(value)
     for batch in batches_of(checked.get(reference.parent, {})) if reference.parent.count() else ():
         gone = _gone(reference, batch, is_made)
@@ -134,8 +138,17 @@ def _violation(
     return None
 
 
-def _made_values(reference: Reference, parents: Writes, waived: Collection[Value]) -> Callable[[Value], bool]:
+def _made_values(
+    reference: Reference, writes_to: Callable[[TableStore], Writes | None], waived: Collection[Value]
+) -> Callable[[Value], bool]:
     """Return a test whether a value is waived, or a written row has it."""
+    if reference.tree is None:
+        return _made_in(reference, writes_to(reference.parent) or {}, waived)
+    test_of = cache(lambda leaf: _made_in(leaf, writes_to(leaf.parent) or {}, ()))
+    return lambda value: value in waived or test_of(reference.for_value(value))(value)
+
+
+def _made_in(reference: Reference, parents: Writes, waived: Collection[Value]) -> Callable[[Value], bool]:
     if type(parents) is SpilledWrites:
         lookup = reference.parents
         return lambda value: value in waived or bool(parents.keys_with(lookup.index, lookup.value(value), 1))
@@ -143,13 +156,13 @@ def _made_values(reference: Reference, parents: Writes, waived: Collection[Value
 
 
 def _new_orphans(
-    reference: Reference, batch: Writes, children: Writes, parents: Writes, is_made: Callable[[Value], bool]
+    reference: Reference, batch: Writes, written: Mapping[TableStore, Writes], is_made: Callable[[Value], bool]
 ) -> Iterator[Value]:
-    """Yield the values of a batch of `children` that break rule 1. Orphans may exist, but their number must not grow."""
-    read, is_gone = reference.child_value, {}
+    """Yield the values of a batch of children that break rule 1. Orphans may exist, but their number must not grow."""
+    read, children, is_gone = reference.child_value, written.get(reference.child, {}), {}
     for value in dict.fromkeys(map(read, filter(None, batch.values()))):
         if not (reference.is_null(value) or is_made(value)):
-            keys = reference.parent_keys(value)
+            keys, parents = reference.parent_keys(value), written.get(reference.for_value(value).parent, ())
             if all(key in parents for key in keys):
                 is_gone[value] = bool(keys)
     added: Counter[Value] | None = None
@@ -195,11 +208,11 @@ def relied_on(
     written = dict(changes)
     for store, writes in written.items():
         for reference in links.outgoing.get(store, ()):
-            own = written.get(reference.parent, {})
             for batch in batches_of(writes):
                 for value in dict.fromkeys(map(reference.child_value, filter(None, batch.values()))):
                     if not reference.is_null(value):
-                        yield from ((reference.parent, key) for key in reference.parent_keys(value) if key not in own)
+                        own = written.get(parent := reference.for_value(value).parent, ())
+                        yield from ((parent, key) for key in reference.parent_keys(value) if key not in own)
 
 
 def with_rewritten_orphans(
@@ -229,8 +242,8 @@ def validate_rows(reference: Reference, written: Written) -> IntegrityError | No
 
 def violation_except(reference: Reference, written: Written, tolerated: Collection[Value]) -> IntegrityError | None:
     """Like `validate_rows`, but ignores some values."""
-    children, parents = written.get(reference.child.definition.id, {}), written.get(reference.parent.definition.id, {})
-    is_added = _made_values(reference, parents, ())
+    children = written.get(reference.child.definition.id, {})
+    is_added = _made_values(reference, lambda store: written.get(store.definition.id), ())
     kept = (row for key, row in reference.child.rows_at().items() if key not in children)
     for value in _mostly_distinct(map(reference.child_value, kept)):
         if value in tolerated:

@@ -9,7 +9,7 @@ row on another node references it.
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from operator import attrgetter, itemgetter
 from typing import Any, Final
 
@@ -21,10 +21,12 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import altered_table_conflict
 from exdbsql.engine.txn.reads import NEWEST_READS, Reads
+from exdbsql.engine.txn.referenced_trees import ReferencedTree, WithLeaves
 from exdbsql.schema.base.persistent_map import PersistentMap
-from exdbsql.schema.errors import ConflictError, IntegrityError, InternalError, ProgrammingError
+from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.errors import ConflictError, IntegrityError, InternalError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import ForeignKey, Table
+from exdbsql.schema.model.table import ForeignKey, Table, TableKind
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, INVALID_FOREIGN_KEY
 
 Value = Any
@@ -66,6 +68,8 @@ class Reference:
         children: an index that finds the referencing rows, or None.
         by_prefix: an index that begins with the referencing columns, or None.
         by_part: the indexes that begin with only one of several referencing columns, each with its place in the key.
+        tree: the partitions, if the key references a partitioned table. `parent` is then that table or one leaf.
+        whole: for a reference to such a leaf, the one to the table.
     """
 
     key: ForeignKey
@@ -80,6 +84,10 @@ class Reference:
     children: Lookup | None
     by_prefix: Lookup | None
     by_part: tuple[tuple[Index, int], ...]
+    has_equal_types: bool
+    tree: ReferencedTree | None = None
+    whole: "Reference | None" = None
+    _to_leaves: "dict[TableStore, Reference]" = field(default_factory=dict)
 
     @property
     def name(self) -> tuple[str, str]:
@@ -94,7 +102,43 @@ class Reference:
     @property
     def is_to_key(self) -> bool:
         """Whether its value is the key of the referenced row."""
-        return self.parents.index.is_primary and self.parents.reorder is None
+        return self.parents.index.is_primary and self.parents.reorder is None and self.tree is None
+
+    @property
+    def parent_stores(self) -> tuple[TableStore, ...]:
+        """The referenced table and its partitions."""
+        return (self.parent,) if self.tree is None else (self.parent, *self.tree.tables)
+
+    def to_leaf(self, store: TableStore) -> "Reference":
+        """The reference to one leaf of `tree`."""
+        if (found := self._to_leaves.get(store)) is None:
+            assert self.tree is not None
+            positions, value, lookup = _parent_side(self.key, self.tree.tables[store], store, self.tree.indexes)
+            found = self._to_leaves[store] = replace(
+                self,
+                parent=store,
+                parent_positions=positions,
+                parent_value=value,
+                parents=lookup,
+                whole=self.whole or self,
+            )
+        return found
+
+    def for_value(self, value: Value) -> "Reference":
+        """The reference to the store that would have a value. If no leaf would, that is the empty partitioned table."""
+        if self.tree is None or self.is_null(value):
+            return self
+        store = self.tree.leaf_for(self, value)
+        return self.whole or self if store is None else self.to_leaf(store)
+
+    def by_leaf(self, values: Iterable[Value]) -> "Iterable[tuple[Reference, Iterable[Value]]]":
+        """Group values by `for_value`."""
+        if self.tree is None:
+            return ((self, values),)
+        groups: dict[Reference, list[Value]] = {}
+        for value in yielding(values):
+            groups.setdefault(self.for_value(value), []).append(value)
+        return groups.items()
 
     def is_null(self, value: Value) -> bool:
         """Whether the value contains NULL and so references no row. `check_match` handles MATCH FULL."""
@@ -120,11 +164,12 @@ class Reference:
 
     def parent_key_seen(self, reads: Reads, value: Value) -> Key | None:
         """The key of the referenced row that the transaction sees, or None."""
-        _refuse_made_anew(self.parent, reads)
-        index, reorder = self.parents.index, self.parents.reorder
+        one = self if self.tree is None else self.for_value(value)
+        _refuse_made_anew(one.parent, reads)
+        index, reorder = one.parents.index, one.parents.reorder
         wanted = value if reorder is None else reorder(value)
         if index.is_primary:
-            return None if reads.get(self.parent, wanted) is None else wanted
+            return None if reads.get(one.parent, wanted) is None else wanted
         return next((key for key, _ in reads.seek_items(index, wanted)), None)
 
     def children_seen(self, reads: Reads, values: Mapping[Value, object]) -> list[tuple[Value, Key, Row]]:
@@ -162,7 +207,8 @@ class Reference:
 
     def parent_keys(self, value: Value) -> list[Key]:
         """Keys that the newest referenced row with the value has, or would have."""
-        return self.parent.lookup(self.parents.index, (self.parents.value(value),))
+        one = self if self.tree is None else self.for_value(value)
+        return one.parent.lookup(one.parents.index, (one.parents.value(value),))
 
     def newest_children(self, values: Mapping[Value, object]) -> Iterable[tuple[Value, Key]]:
         """(value, key) of the newest referencing rows."""
@@ -182,7 +228,7 @@ class Reference:
         return IntegrityError(
             f'insert or update on table "{self.child.name}" violates foreign key constraint "{self.key.name}"',
             sqlstate=FOREIGN_KEY_VIOLATION,
-            detail=f'Key {self._text(self.key.columns, value)} is not present in table "{self.parent.name}".',
+            detail=f'Key {self._text(self.key.columns, value)} is not present in table "{(self.whole or self).parent.name}".',
             table=self.child.name,
             constraint=self.key.name,
         )
@@ -223,10 +269,12 @@ class ForeignKeyGraph:
     Attributes:
         outgoing: by referencing table.
         incoming: by referenced table.
+        trees: the referenced partitioned tables.
     """
 
     outgoing: Mapping[TableStore, tuple[Reference, ...]] = field(default_factory=dict)
     incoming: Mapping[TableStore, tuple[Reference, ...]] = field(default_factory=dict)
+    trees: Mapping[TableStore, ReferencedTree] = field(default_factory=dict)
 
     def __bool__(self) -> bool:
         return bool(self.outgoing)
@@ -255,9 +303,13 @@ def relinked(
         ProgrammingError: 42830, a foreign key connects tables of different kinds.
     """
     known = indexes or {}
+    before = links
+    if isinstance(links.incoming, WithLeaves):
+        links = replace(links, incoming=links.incoming.declared)
     stale, children = _affected(links, dictionary, replaced, store_of, known)
     if not stale and not children:
-        return links
+        return before
+    trees: dict[TableStore, ReferencedTree] = {}
     outgoing: dict[TableStore, tuple[Reference, ...]] = dict.fromkeys(stale, ())
     incoming: dict[TableStore, tuple[Reference, ...]] = {}
     for store in stale:
@@ -270,12 +322,16 @@ def relinked(
         for key in table.foreign_keys:
             parent_table = dictionary.tables[key.parent]
             parent = store_of(parent_table)
-            made = _reference(key, table, child, parent_table, parent, known)
+            if parent_table.partition_key is not None and parent not in trees:
+                trees[parent] = ReferencedTree(dictionary, parent_table, store_of, known)
+            made = _reference(key, table, child, parent_table, parent, known, trees.get(parent))
             outgoing[child] = (*outgoing.get(child, ()), made)
             listed = incoming[parent] if parent in incoming else links.incoming.get(parent, ())
             at = bisect_right(listed, table.name, key=_CHILD_NAME)
             incoming[parent] = listed[:at] + (made,) + listed[at:]  # unpacking would copy twice
-    return ForeignKeyGraph(_edited(links.outgoing, outgoing), _edited(links.incoming, incoming))
+    declared = _edited(links.incoming, incoming)
+    trees = {root: tree for root, tree in {**links.trees, **trees}.items() if root in declared}
+    return ForeignKeyGraph(_edited(links.outgoing, outgoing), WithLeaves(declared, trees) if trees else declared, trees)
 
 
 def _edited(
@@ -296,7 +352,10 @@ def _affected(
     """The stores whose references are outdated, and the tables that need new ones, by id."""
     stale: set[TableStore] = set()
     children: dict[int, Table] = {}
+    outdated: list[Reference] = []
+    roots: dict[TableStore, None] = {}
     for old, table in replaced:
+        roots |= {root: None for root, tree in links.trees.items() if old is root or tree.is_changed_by(old, table)}
         if table is not None and table.foreign_keys:
             children[table.id] = table
         if old is None:
@@ -305,11 +364,11 @@ def _affected(
             stale.add(old)
         is_kept = table is not None and store_of(table) is old
         usable = (old.primary, *indexes.get(old, old.indexes).values()) if is_kept else ()
-        for reference in links.incoming.get(old, ()):
-            if reference.parents.index not in usable:
-                stale.add(reference.child)
-                if (child := dictionary.table_by_id(reference.child.definition.id)) is not None:
-                    children[child.id] = child
+        outdated += [one for one in links.incoming.get(old, ()) if one.parents.index not in usable]
+    for reference in (*outdated, *(one for root in roots for one in links.incoming[root])):
+        stale.add(reference.child)
+        if (child := dictionary.table_by_id(reference.child.definition.id)) is not None:
+            children[child.id] = child
     return stale, children
 
 
@@ -320,7 +379,10 @@ def _reference(
     parent_table: Table,
     parent: TableStore,
     indexes: Mapping[TableStore, Mapping[str, Index]],
+    tree: ReferencedTree | None,
 ) -> Reference:
+    if tree is not None and parent_table.kind is TableKind.DISTRIBUTED:
+        raise NotSupportedError("a foreign key that references a partitioned DISTRIBUTED table is not supported")
     if child_table.kind is not parent_table.kind:
         raise ProgrammingError(
             f'foreign key constraint "{key.name}" of {child_table.kind.value} table "{child_table.name}" cannot refer to '
@@ -329,15 +391,11 @@ def _reference(
             hint="Both tables must be of the same kind, so that their rows are on the same nodes.",
         )
     child_positions = child_table.column_positions(key.columns)
-    parent_positions = parent_table.column_positions(key.parent_columns)
-    keys = filter(None, (parent.primary, *indexes.get(parent, parent.indexes).values()))
-    parents = _lookup([(one, one.positions) for one in keys if one.finds_all and one.unique], parent_positions)
+    parent_positions, parent_value, parents = _parent_side(key, parent_table, parent, indexes)
     usable = _indexed_columns(
         child_table, key, filter(None, (child.primary, *indexes.get(child, child.indexes).values()))
     )
     leading = [(one, child_positions.index(columns[0])) for one, columns in usable if columns[0] in child_positions]
-    if parents is None:
-        raise InternalError(f"no unique index of table {parent.name} serves foreign key {key.name}")
     return Reference(
         key,
         child,
@@ -346,7 +404,7 @@ def _reference(
         child_positions,
         parent_positions,
         value_reader(child_positions, _may_be_nan(child_table, child_positions)),
-        value_reader(parent_positions, _may_be_nan(parent_table, parent_positions)),
+        parent_value,
         parents,
         _lookup(usable, child_positions),
         _lookup(
@@ -354,7 +412,22 @@ def _reference(
             child_positions,
         ),
         tuple(leading) if len(key.columns) > 1 else (),
+        [child_table.columns[at].type for at in child_positions]
+        == [parent_table.columns[at].type for at in parent_positions],
+        tree,
     )
+
+
+def _parent_side(
+    key: ForeignKey, table: Table, store: TableStore, indexes: Mapping[TableStore, Mapping[str, Index]]
+) -> tuple[tuple[int, ...], Callable[[Row], Value], Lookup]:
+    """The positions of the referenced columns, their reader and their unique index."""
+    positions = table.column_positions(key.parent_columns)
+    keys = filter(None, (store.primary, *indexes.get(store, store.indexes).values()))
+    lookup = _lookup([(one, one.positions) for one in keys if one.finds_all and one.unique], positions)
+    if lookup is None:
+        raise InternalError(f"no unique index of table {store.name} serves foreign key {key.name}")
+    return positions, value_reader(positions, _may_be_nan(table, positions)), lookup
 
 
 def _may_be_nan(table: Table, positions: Iterable[int]) -> bool:

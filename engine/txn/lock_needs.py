@@ -137,8 +137,9 @@ def _reference_needs(
         if (is_deferred(reference.key) or not only_deferred) and txn.is_shared(reference.parent):
             read = reference.child_value
             new = {read(row): None for _, old, row in changes if row and (old is None or read(old) != read(row))}
-            keys = [reference.parent_key_seen(txn, value) for value in new if not reference.is_null(value)]
-            yield rows_of(reference.parent), [key for key in keys if key is not None], KEY_SHARE
+            for one, some in reference.by_leaf(new):
+                keys = [one.parent_key_seen(txn, value) for value in some if not one.is_null(value)]
+                yield rows_of(one.parent), [key for key in keys if key is not None], KEY_SHARE
     for reference in links.incoming.get(store, ()):
         if is_deferred(reference.key) and txn.is_shared(reference.child):
             read = reference.parent_value

@@ -2,18 +2,30 @@
 
 The rows of a commit show such an update only as a deletion and an insert. The commit therefore carries the *origins* of
 its rows, and the table keeps them while an older snapshot is open. They affect neither certification nor stored rows.
+
+A row that goes to another partition *departs*. As in PostgreSQL, a statement cannot follow it, and fails with 40001.
 """
 
 from bisect import bisect_right
 from collections.abc import Collection, Mapping
 from operator import itemgetter
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.errors import ConflictError
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.transaction import Transaction
 
 Origins = dict[Key, Key | None]
-"""For each key that a row has left or entered: the committed key of the row that is there now, or None."""
+"""For each key that a row has left or entered: the committed key of the row that is there now, or None.
+
+In a commit, the key None may have the committed keys of all rows that have departed.
+"""
+
+_DEPARTED: Final = object()
 
 
 class MovingWrites(dict[Key, Row | None]):
@@ -26,8 +38,20 @@ class MovingWrites(dict[Key, Row | None]):
 
 def record_moves(store: TableStore, version: int, origins: Origins) -> None:
     """Add the moves of a commit to `store.moves`, before its rows are applied."""
-    targets = {origin: key for key, origin in origins.items() if origin is not None}
-    store.moves.append((version, dict.fromkeys(origins) | targets))
+    targets = {origin: key for key, origin in origins.items() if origin is not None and key is not None}
+    departed = dict.fromkeys(origins.get(None) or (), _DEPARTED)
+    store.moves.append((version, dict.fromkeys(origins) | departed | targets))
+
+
+def note_departure(txn: "Transaction", store: TableStore, key: Key) -> None:
+    """Record that a deleted row goes to another partition."""
+    (origin,) = txn.replace_origins(store, {key: None})
+    if origin is not None:
+        if (keys := txn.departures.get(store.definition.id)) is None:
+            txn.departures = {**txn.departures, store.definition.id: (keys := [])}
+        keys.append(origin)
+        if txn.journal is not None:
+            txn.journal.append((keys.pop,))
 
 
 def with_origins_of(model: Mapping[Key, Row | None], writes: Mapping[Key, Row | None]) -> Mapping[Key, Row | None]:
@@ -41,6 +65,12 @@ def moved_keys(store: TableStore, keys: Collection[Key], snapshot: int) -> dict[
     origins = {key: key for key in keys}
     for _, targets in yielding(commits[bisect_right(commits, snapshot, key=itemgetter(0)) :]):
         step = {origins.pop(key): targets[key] for key in origins.keys() & targets.keys()}
+        if any(key is _DEPARTED for key in step.values()):
+            raise ConflictError(
+                "tuple to be locked was already moved to another partition due to concurrent update",
+                hint="Run the transaction again.",
+                table=store.name,
+            )
         origins.update({key: origin for origin, key in step.items() if key is not None})
         moved |= step
     return {key: moved[key] for key in keys if key in moved}

@@ -86,7 +86,13 @@ def lock_found(
     found = [key for key in keys if key is not None] if None in keys else keys
     if not ((changed := lock_rows(txn, store, found, mode, snapshot)) or store.moves):
         return items
-    newest = follow_moves(txn, store, found, changed, mode, snapshot)
+    return rechecked(items, keys, follow_moves(txn, store, found, changed, mode, snapshot), recheck)
+
+
+def rechecked(
+    items: list[T], keys: Sequence[Key], newest: Mapping[Key, tuple[Key, Row | None]], recheck: Recheck
+) -> list[T]:
+    """The items that qualify with the `newest` versions of their target rows."""
     pairs = zip(yielding(items), keys, strict=True)
     return [new for item, key in pairs if (new := recheck(item, *newest[key]) if key in newest else item) is not None]
 

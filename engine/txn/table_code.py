@@ -49,7 +49,8 @@ class SchemaCode(dict[TableStore, Proof]):
         if ended or not deferring <= deferrable:
             deferrable = (deferrable - ended if ended else deferrable) | deferring
         code = SchemaCode(stores, links, deferrable)
-        code.update(self)
+        if links.trees == self._links.trees:
+            code.update(self)
         for known, graph in ((self._stores, self._links), (stores, links)):
             for store in filter(None, map(known.get, touched)):
                 code.pop(store, None)

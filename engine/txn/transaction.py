@@ -102,6 +102,7 @@ class Transaction(Reads):
         journal: undoes its changes. It is None until a savepoint or a statement needs a position in it.
         newer_rows: the versions of locked rows that it has read although they are newer than the snapshot, or None.
         origins: by table, where the rows with changed primary keys come from.
+        departures: by table id, the committed keys of the rows that it has moved to other partitions.
         log: under optimistic READ COMMITTED, the statements that a conflict would run again.
         emptied: the tables that TRUNCATE has emptied, or whose rows have all got new keys.
         waivers: the values of foreign keys that its statements have not checked, or None.
@@ -134,6 +135,7 @@ class Transaction(Reads):
     emptied: frozenset[TableStore] = frozenset()
     read_at: Mapping[int, int] = MappingProxyType({})
     origins: Mapping[TableStore, Origins] = MappingProxyType({})
+    departures: Mapping[int, list[Key]] = MappingProxyType({})
     has_unlisted_reads = True
     first_snapshot = review_offset = 0
     waivers: list[Waiver] | None = None

@@ -19,6 +19,7 @@ from exdbsql.engine.query.ir.statements import (
     as_tuple,
 )
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
+from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.table import Table
 
 
@@ -48,7 +49,9 @@ def reads_tables(clauses: object) -> bool:
 def has_before_triggers(change: Change, event: str = "") -> bool:
     """Whether a change has BEFORE or INSTEAD OF triggers, for one of its events or for any."""
     firing = change.row.firing
-    return firing is not None and any(
+    if firing is None:
+        return False
+    return firing.precedes_in_leaves or any(
         one.timing != "AFTER" and not {*one.events}.isdisjoint((event,) if event else firing.events)
         for one, _ in firing.own.triggers
     )
@@ -76,6 +79,8 @@ def reads_after_writes(bound: BoundStatement) -> bool:
     match bound.change:
         case _ if bound.change is None or len(bound.changes) > 1 or reads_tables(bound.change.row):
             return True
+        case change if change.row.table.partition_key is not None and reads_tables((change.row, as_tuple(change)[2:])):
+            return True
         case Insert(conflict=conflict, returning=returning, source=source) if conflict is not None:
             later = as_tuple((conflict, returning))  # With sequence calls in these, the source is read row by row.
             return reads_tables(later) or (uses_sequences(later) and reads_tables((source,)))
@@ -98,19 +103,21 @@ def inserts_in_batches(bound: BoundStatement, *, is_observed: bool) -> bool:
 
 def references_itself(table: Table) -> bool:
     """Whether a row may reference one that its statement inserts later."""
-    return any(key.parent == table.name for key in table.foreign_keys)
+    if table.partition_key is not None:  # Its leaves may have further keys.
+        return True
+    return any(key.parent == table.name or table.partition_of for key in table.foreign_keys)
 
 
 def queues_events(change: Change, catalog: Catalog) -> bool:
     """Whether a change needs a `Statement`, for triggers, referential actions, new primary keys or orphans."""
     table = change.row.table
-    if change.row.firing is not None or isinstance(change, Merge):
+    if change.row.firing is not None or isinstance(change, Merge) or table.partition_key is not None:
         return True
     if isinstance(change, Delete):
-        return any(catalog.dictionary.referencing(table.name))
+        return any(keys_to_rows(catalog.dictionary, table.name))
     if not (assigned := _updated_columns(change)):
         return False
-    referenced = [name for _, key in catalog.dictionary.referencing(table.name) for name in key.parent_columns]
+    referenced = [name for _, key in keys_to_rows(catalog.dictionary, table.name) for name in key.parent_columns]
     keys = *table.key_positions, *table.column_positions(tuple(referenced))
     return not (assigned.isdisjoint(keys) and all(key.is_valid for key in table.foreign_keys))
 

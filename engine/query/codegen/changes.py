@@ -13,7 +13,7 @@ from exdbsql.engine.query.codegen import change_steps as steps
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.part_order import parts_in_order
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
-from exdbsql.engine.query.codegen.row_checks import row_checks, write_checks
+from exdbsql.engine.query.codegen.row_checks import partition_check, row_checks, write_checks
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
 from exdbsql.engine.query.codegen.target_rows import TargetRows
@@ -60,7 +60,7 @@ class StatementCompiler:
         module, bound, frame = self.module, self.bound, self.module.root
         if self.is_observed or steps.reads_after_writes(bound):
             use_statement_reads(module, bound)
-        compilers = {id(change): _ChangeCompiler(self, change) for change in bound.changes}
+        compilers = {id(change): self._compiler(change) for change in bound.changes}
         if bound.change is not None:
             compilers[id(bound.change)].begin()
         result = ""
@@ -79,6 +79,13 @@ class StatementCompiler:
         frame.lines += ["if txn.takes_locks or txn.bytes_bound:", "    txn.end_statement()"]
         return result
 
+    def _compiler(self, change: Change) -> "ChangeCompiler":
+        if change.row.table.partition_key is None:
+            return ChangeCompiler(self, change)
+        from exdbsql.engine.query.codegen.partition_changes import PartitionChangeCompiler  # It imports this module.
+
+        return PartitionChangeCompiler(self, change)
+
     def _with_state(self, lines: list[str]) -> list[str]:
         bound, bind = self.bound, self.module.bind
         if not (self.is_observed or bound.has_triggers):
@@ -90,7 +97,7 @@ class StatementCompiler:
         return [f"with Statement(txn, {triggers}, {names}) as statement:", *indented(lines)]
 
 
-class _ChangeCompiler:
+class ChangeCompiler:
     """Compiles one change to a loop. Its variables ``key``, ``old`` and ``row`` describe the current row."""
 
     def __init__(self, statement: StatementCompiler, change: Change) -> None:
@@ -99,6 +106,7 @@ class _ChangeCompiler:
         self.module, self.rows, self.frame = module, statement.rows, module.root
         self.store = "None" if change.row.is_view else module.store(change.row.table.name)
         self.result = module.name("result")
+        self.leaf, self.new_key = "None", f"{self.store}.key_of(row)" if change.row.table.primary_key else "key"
         self.target = firing and module.bind(
             "target", Target(compile_triggers(firing.own, module.database), firing.events, firing.columns)
         )
@@ -174,9 +182,9 @@ class _ChangeCompiler:
         return [*lines, *self._counting("rows"), *self._inserting("rows")]
 
     def _insert_batches(self, change: Insert, source: str, accepting: list[str]) -> list[str]:
-        spilling = ["if txn.is_bulk:", f"    statement.spill_events({self.store})"]
+        spilling = ["if txn.is_bulk:", "    statement.spill_events()"]
         if self.writes_singly:
-            body = self._loop("for row in rows:", accepting + self._writing_row("INSERT") + spilling)
+            body = self._loop("for row in rows:", accepting + self._writing_row("INSERT") + spilling) + self._checking()
         else:
             body = self._collecting(accepting + self._testing("view", "INSERT"))
             body += [f"{self.result} += len(rows)", *self._inserting("rows")]
@@ -200,20 +208,22 @@ class _ChangeCompiler:
 
     def _collecting(self, body: list[str]) -> list[str]:
         """A loop after which ``rows`` is the list of the complete rows."""
-        if self.on_demand or self.change.row.generated:
+        if self.on_demand or self.change.row.generated or self.change.row.table.partition_key:
             return ["proposed, rows = rows, []", *self._loop("for row in proposed:", [*body, "rows.append(row)"])]
         return self._loop("for row in rows:", body)
 
     def _upsert(self, conflict: OnConflict, accepting: list[str]) -> list[str]:
-        search = f"txn, {self.store}, {self.module.bind('arbiters', tuple(key.name for key in conflict.arbiters))}"
         mode, inserting = PROBE if conflict.new_row is None else UPDATED, self._writing_row("INSERT")
         updating = self._updating_conflict(conflict)
         may_repeat = bool(updating) and not (self.has_one_row or self.statement.bound.is_batch)
         if may_repeat:
             inserting.append("seen.update(keys)")
-            new_key = f"{self.store}.key_of(row)" if self.change.row.table.primary_key else "key"
-            updating = ["if key in seen:", "    conflicts_twice()", *updating, f"seen.add({new_key})"]
-        body = [f"key, old = find_conflict({search}, row)", "if old is None:", *indented(inserting)]
+            updating = ["if key in seen:", "    conflicts_twice()", *updating, f"seen.add({self.new_key})"]
+        body = [
+            f"key, old = {self._searching('find_conflict', conflict, 'row')}",
+            "if old is None:",
+            *indented(inserting),
+        ]
         body += ["else:", *indented(updating)] if updating else []
         lines = ["seen = set()"] * may_repeat
         if (
@@ -221,11 +231,19 @@ class _ChangeCompiler:
             or steps.has_before_triggers(self.change, "INSERT")
             or steps.calls_volatile((self.change.row.checks, as_tuple(self.change.row)))
         ):
-            body = [*accepting, "if txn.takes_locks:", f"    (row,) = lock_proposed({search}, (row,), {mode})", *body]
+            locking = self._searching("lock_proposed", conflict, f"(row,), {mode}")
+            body = [*accepting, "if txn.takes_locks:", f"    (row,) = {locking}", *body]
         else:
             lines += self._collecting(accepting)
-            lines += ["if txn.takes_locks:", f"    rows = lock_proposed({search}, rows, {mode})"]
+            lines += [
+                "if txn.takes_locks:",
+                "    rows = " + self._searching("lock_proposed", conflict, f"rows, {mode}"),
+            ]
         return lines + self._loop("for row in rows:", body)
+
+    def _searching(self, function: str, conflict: OnConflict, arguments: str) -> str:
+        arbiters = self.module.bind("arbiters", tuple(key.name for key in conflict.arbiters))
+        return f"{function}(txn, {self.store}, {arbiters}, {arguments})"
 
     def _updating_conflict(self, conflict: OnConflict) -> list[str]:
         if conflict.new_row is None:
@@ -282,9 +300,8 @@ class _ChangeCompiler:
     def _accepting(self, event: str, nullable: Sequence[bool], assigned: frozenset[int] | None = None) -> list[str]:
         """The BEFORE triggers, which may skip the row or change any of its columns, and then its checks."""
         lines, has_triggers = [], steps.has_before_triggers(self.change, event)
-        if has_triggers or (self.statement.is_observed and event != "INSERT"):
-            row = "None, None, row" if event == "INSERT" else f"key, old, {_new(event)}"
-            lines = [f"row = statement.before_row({self.triggers[event]}, {self.store}, {row})"]
+        if (call := self._before_row(event, has_triggers=has_triggers)) is not None:
+            lines = [f"row = {call}"]
             if has_triggers and is_volatile(as_tuple(self.change)):  # A trigger may have left locks in the queue.
                 lines += ["if txn.takes_locks:", "    txn.locker.before_volatile()"]
             lines += ["if row is None:", "    continue"]
@@ -292,7 +309,18 @@ class _ChangeCompiler:
             return lines
         if has_triggers:
             nullable, assigned = (), None
-        return lines + row_checks(self.rows.streams, self.change.row, nullable, assigned, event)
+        return lines + self._row_checks(event, nullable, assigned)
+
+    def _before_row(self, event: str, *, has_triggers: bool) -> str | None:
+        if not (has_triggers or (self.statement.is_observed and event != "INSERT")):
+            return None
+        row = "None, None, row" if event == "INSERT" else f"key, old, {_new(event)}"
+        return f"statement.before_row({self.triggers[event]}, {self.store}, {row})"
+
+    def _row_checks(self, event: str, nullable: Sequence[bool], assigned: frozenset[int] | None) -> list[str]:
+        checks = row_checks(self.rows.streams, self.change.row, nullable, assigned, event)
+        bounds = partition_check(self.module, self.change.row.table)
+        return checks + bounds if event == "INSERT" else bounds + checks
 
     def _testing(self, kind: str, event: str) -> list[str]:
         return write_checks(self.rows.streams, self.change.row, kind, event)
@@ -303,15 +331,18 @@ class _ChangeCompiler:
         result = self._testing("view", event) + result
         if self.change.row.is_view:
             return result
-        if event == "INSERT":
-            lines = self._inserting("(row,)") + ["statement.check_keys()"] * (is_observed and len(self.triggers) == 1)
-        elif is_observed:
-            lines = [f"statement.write_row({self.triggers[event]}, {self.store}, key, old, {_new(event)})"]
-        else:
-            lines = [self._changing(event, f"{{key: {_new(event)}}}", "{key: old}")]
-            if self.checks and steps.final_checks(self.change, self.module.database, only_updates=True):
-                lines.append("changed.setdefault(key, old)")
+        lines = self._storing(event) + ["statement.check_keys()"] * (is_observed and [*self.triggers] == ["INSERT"])
         return lines + result if is_observed else result + lines
+
+    def _storing(self, event: str) -> list[str]:
+        if event == "INSERT":
+            return self._inserting("(row,)")
+        if self.statement.is_observed:
+            return [f"statement.write_row({self.triggers[event]}, {self.store}, key, old, {_new(event)})"]
+        lines = [self._changing(event, f"{{key: {_new(event)}}}", "{key: old}")]
+        if self.checks and steps.final_checks(self.change, self.module.database, only_updates=True):
+            lines.append("changed.setdefault(key, old)")
+        return lines
 
     def _inserting(self, rows: str) -> list[str]:
         if self.statement.has_state:
@@ -329,7 +360,10 @@ class _ChangeCompiler:
             return []
         row, lines = "old" if event == "DELETE" else "row", []
         if returning.is_marked:
-            row, lines = "marked", [f"marked = (*{row}, {int(event == 'UPDATE')}, {self.module.constant(event)})"]
+            row, lines = (
+                "marked",
+                [f"marked = (*{row}, {int(event == 'UPDATE')}, {self.module.constant(event)}, {self.leaf})"],
+            )
         frame = Frame(self.module, self.frame.lines, {**self.frame.env, self.change.row.row_rel: row})
         return [*lines, f"{self.result}.append({self.rows.tuple_of(returning.exprs, frame)})"]
 

@@ -40,5 +40,6 @@ def parts_in_order(bound: BoundStatement, *, frees_keys_first: bool) -> list[tup
 
 def may_change_a_row_twice(bound: BoundStatement) -> bool:
     """Whether two parts update or delete in one table. The later one must skip the rows that the earlier one changed."""
-    tables = [change.row.table.name for change in bound.changes if events_of(change) != ("INSERT",)]
+    changed = (change.row.table for change in bound.changes if events_of(change) != ("INSERT",))
+    tables = [None if table.partition_key or table.partition_of else table.name for table in changed]  # may be one tree
     return len(set(tables)) < len(tables)

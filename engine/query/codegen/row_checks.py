@@ -2,12 +2,15 @@
 
 from collections.abc import Sequence
 
+from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.query.codegen.harmless import is_harmless
-from exdbsql.engine.query.codegen.module import Frame
+from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.ir.expressions import Column
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.statements import CheckedRow
+from exdbsql.engine.txn.constraints import partition_violation
+from exdbsql.schema.model.table import Table
 
 
 def row_checks(
@@ -18,11 +21,8 @@ def row_checks(
     event: str = "",
 ) -> list[str]:
     """The lines. If they are known, `nullable` tells which values may be NULL, and `assigned` which have changed."""
-    module, table, generated, lines = streams.module, row.table, dict(row.generated), []
+    module, table, generated, lines = streams.module, row.table, dict(row.generated), generated_columns(streams, row)
     compiler = streams.expressions(Frame(module, module.root.lines, {row.row_rel: "row"}))
-    if generated:
-        parts = [compiler.value(generated[at]) if at in generated else f"row[{at}]" for at in range(len(table.columns))]
-        lines.append(f"row = ({', '.join(parts)},)")
     lines += write_checks(streams, row, "policy", event)
     name = module.constant(table.name)
     for at, column in enumerate(table.columns):
@@ -37,6 +37,26 @@ def row_checks(
                 f"    check_violation({name}, {module.constant(constraint)}, row)",
             ]
     return lines
+
+
+def generated_columns(streams: StreamCompiler, row: CheckedRow) -> list[str]:
+    """The line that computes the generated columns, if there are any."""
+    if not (generated := dict(row.generated)):
+        return []
+    compiler = streams.expressions(Frame(streams.module, streams.module.root.lines, {row.row_rel: "row"}))
+    parts = [compiler.value(generated[at]) if at in generated else f"row[{at}]" for at in range(len(row.table.columns))]
+    return [f"row = ({', '.join(parts)},)"]
+
+
+def partition_check(module: Module, table: Table) -> list[str]:
+    """The lines for the bounds of a partition. Unlike its other constraints, they depend on its siblings."""
+    if table.partition_of is None:
+        return []
+    test = module.bind("admits", admits(module.database.dictionary, table.name))
+    return [
+        f"if not {test}(row):",
+        f"    {module.bind('partition_violation', partition_violation)}({module.constant(table.name)})",
+    ]
 
 
 def write_checks(streams: StreamCompiler, row: CheckedRow, kind: str, event: str) -> list[str]:

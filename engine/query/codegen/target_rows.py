@@ -6,6 +6,7 @@ An *item* is one row of each relation of the source. For MERGE, it begins with t
 from dataclasses import replace
 from itertools import chain
 
+from exdbsql.engine.partitions.tree import tree_of
 from exdbsql.engine.query.codegen.change_steps import calls_volatile, has_one_row
 from exdbsql.engine.query.codegen.harmless import is_column, is_harmless
 from exdbsql.engine.query.codegen.index_reads import key_of
@@ -15,6 +16,7 @@ from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.ir.plan import Join, Scan, provided_rels, walk
 from exdbsql.engine.query.ir.statements import Delete, Merge, Update, as_tuple
 from exdbsql.engine.txn.lock_needs import key_columns
+from exdbsql.engine.txn.writes.partitions import lock_in_leaves
 from exdbsql.schema.base.lock_modes import REPLACED, UPDATED
 
 
@@ -46,6 +48,13 @@ class TargetRows:
             scan = next(one for one in walk(change.source) if isinstance(one, Scan) and one.rel == change.target_rel)
             self.key = key_of(change.key, streams.expressions(frame))
             self.old = frame.env[scan.rel] + "[:-1]" * scan.keyed
+            self._newest = "row" + " + (key,)" * scan.keyed
+            if change.row.table.partition_key is not None:  # The row ends with its `LeafKey`.
+                self.key, self.old, self._newest = (
+                    f"{frame.env[scan.rel]}[-2:]",
+                    f"{frame.env[scan.rel]}[:-2]",
+                    "row + key",
+                )
             frame.lines += ["if txn.takes_locks:", *indented(self._locking(scan))]
 
     def _find(self, clauses: list[str], choosing: list[str]) -> None:
@@ -75,10 +84,13 @@ class TargetRows:
         if isinstance(change, Merge):
             key = f"None if {self._streams.expressions(self._frame).value(change.key[0])} is None else {key}"
         keys = f"found and [{key}]" if has_one_row(change.source) else f"[{key} for {self._item} in found]"
-        call = (
-            f"lock_found(txn, {module.store(scan.table)}, found, {keys}, "
-            f"{self._mode(scan)}, {module.reader}.snapshot, recheck)"
-        )
+        function, table = "lock_found", module.store(scan.table)
+        if change.row.table.partition_key is not None:
+            function, table = (
+                module.bind("lock_in_leaves", lock_in_leaves),
+                module.bind("tree", tree_of(module.database, scan.table)),
+            )
+        call = f"{function}(txn, {table}, found, {keys}, {self._mode(scan)}, {module.reader}.snapshot, recheck)"
         if not has_one_row(change.source) and (self._on_demand or calls_volatile(as_tuple(change))):
             call = f"in_batches(lambda found: {call}, found, {not self._on_demand})"
         if isinstance(change, Merge) and isinstance(join := change.source, Join) and join.kind == "full":
@@ -110,7 +122,7 @@ class TargetRows:
         body = Frame(module, [f"{self._item} = item"], dict(self._frame.env))
         keeps_source = isinstance(self._change, Merge) and not all(when.has_target for when in self._change.whens)
         if_deleted = f"{target} = {module.bind('NULLS', (None,) * scan.width)}" if keeps_source else "return None"
-        body.lines += ["if row is None:", f"    {if_deleted}", "else:", f"    {target} = row{' + (key,)' * scan.keyed}"]
+        body.lines += ["if row is None:", f"    {if_deleted}", "else:", f"    {target} = {self._newest}"]
         test = recheck(self._streams, self._change.source, body, {scan.rel: "True"})
         if is_merge:
             body.add(f"action = {self._choice} if {test} else None")
@@ -123,7 +135,7 @@ class TargetRows:
         source = join.right if scan.rel in provided_rels(join.left) else join.left
         side, no_source = streams.pattern(source, self._frame), f"{streams.nulls(source)}[0]"
         no_target = self._module.bind("NULLS", (None,) * scan.width)
-        newest = f"{target} = {no_target} if row is None else row{' + (key,)' * scan.keyed}"
+        newest = f"{target} = {no_target} if row is None else {self._newest}"
         body = Frame(self._module, [f"{self._item} = item", newest], dict(self._frame.env))
         test = recheck(streams, replace(join, kind="inner"), body, {scan.rel: "True"})
         body.lines += [

@@ -20,6 +20,7 @@ from exdbsql.schema.model.access import Requirement, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.named_routines import named_objects
+from exdbsql.schema.model.partition_tree import partitions_of
 from exdbsql.schema.model.routine_types import POLYMORPHIC
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import note_names
@@ -31,6 +32,8 @@ from exdbsql.schema.types.domain_types import Domain
 
 def index_requirements(dictionary: Dictionary, table: Table, assigned: Collection[str] | None) -> Iterator[Requirement]:
     """The privileges for the index keys of new rows. `assigned` has the columns of an UPDATE."""
+    for partition in partitions_of(dictionary, table) if dictionary.routines else ():
+        yield from index_requirements(dictionary, partition, None)
     generated = [column.name for column in table.columns if column.generated is not None]
     for index in dictionary.indexes_of(table.name) if dictionary.routines else ():
         for text, _ in index_expressions(index):

@@ -35,15 +35,17 @@ class Firing:
     """The triggers that a change may fire.
 
     Attributes:
-        reached: those of the tables that referential actions change.
+        reached: those of the tables that referential actions change, and those of its partitions.
         events: what the change may do to its table.
         columns: those that SET names.
+        precedes_in_leaves: whether one of its partitions has a BEFORE ROW trigger.
     """
 
     own: BoundTriggers
     reached: tuple[BoundTriggers, ...]
     events: tuple[Event, ...]
     columns: tuple[str, ...]
+    precedes_in_leaves: bool = False
 
 
 @immutable
@@ -67,6 +69,7 @@ class WriteCheck:
 class CheckedRow:
     """The constraints that each new row of a table is tested against, over relation `row_rel`.
 
+    `checks`: for a partitioned table, also those of its partitions. They are analysed, but each leaf compiles its own.
     `generated`: the positions of generated columns, and what they are computed by.
     `firing`: None unless the change may fire triggers.
     """
@@ -88,7 +91,8 @@ class CheckedRow:
 class Returning:
     """The expressions of RETURNING.
 
-    If it `is_marked`, the written row has further columns: 1 for an update and otherwise 0, and the name of the event.
+    If it `is_marked`, the written row has further columns: 1 for an update and otherwise 0, the name of the event,
+    and the number of its leaf in a partitioned table.
     """
 
     exprs: tuple[Expr, ...]

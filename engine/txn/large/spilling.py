@@ -88,6 +88,8 @@ def must_spill(database: "EngineState", table: Table, size: int) -> bool:
 
 def spill_table(txn: "Transaction", store: TableStore) -> None:
     """Keep the writes to a table on disk from now on."""
+    if store.definition.partition_key is not None:  # `review` finds the leaves that get the rows.
+        return
     overlay = txn.by_table.setdefault(store, Overlay(store))
     if not overlay.is_spilled:
         writes = SpilledWrites(txn._database.disk, store)

@@ -11,6 +11,7 @@ from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.sqlstate import OBJECT_IN_USE
 
 if TYPE_CHECKING:
@@ -96,10 +97,13 @@ def _current_function(txn: "Transaction", queued: CompiledTrigger) -> TriggerFun
     return CompiledTrigger(queued.call._replace(trigger=found[0]), None).function(txn, {}) if found else None
 
 
-def check_not_in_use(txn: "Transaction", tables: Collection[str], command: str) -> None:
+def check_not_in_use(
+    txn: "Transaction", tables: Collection[str], command: str, dictionary: Dictionary | None = None
+) -> None:
     """Raise OperationalError 55006 if a change or an open query uses one of the tables, or it has deferred events."""
+    active = _active_tables(txn, dictionary or txn.dictionary)
     for name in tables:
-        if name in _active_tables(txn):
+        if name in active:
             reason = "it is being used by active queries in this session"
         elif txn.deferred_events is not None and name in txn.deferred_events.relations:
             reason = "it has pending trigger events"
@@ -108,23 +112,25 @@ def check_not_in_use(txn: "Transaction", tables: Collection[str], command: str) 
         raise OperationalError(f'cannot {command} "{bare_name(name)}" because {reason}', sqlstate=OBJECT_IN_USE)
 
 
-def _active_tables(txn: "Transaction") -> list[str]:
+def _active_tables(txn: "Transaction", dictionary: Dictionary) -> list[str]:
     host = txn.given_values.host
-    return [*txn.changing, *(() if host is None else host.fetched_tables())]
+    changed = filter(None, map(dictionary.tables.get, txn.changing))
+    partitions = (one.name for table in changed for one in subtree_of(dictionary, table)[1:])
+    return [*txn.changing, *partitions, *(() if host is None else host.fetched_tables())]
 
 
 def check_definitions_kept(txn: "Transaction", before: Dictionary) -> None:
     """After DDL, apply `check_not_in_use` to the tables that it has changed."""
     after = txn.dictionary
-    for name in (*_active_tables(txn), *(txn.deferred_events.relations if txn.deferred_events else ())):
+    for name in (*_active_tables(txn, before), *(txn.deferred_events.relations if txn.deferred_events else ())):
         if (table := before.tables.get(name)) is None:
             continue
         states = {one.name: one.firing for one in after.triggers.get(name, ())}
         if name not in after.tables and after.table_by_id(table.id) is None:
-            check_not_in_use(txn, (name,), "DROP TABLE")
+            check_not_in_use(txn, (name,), "DROP TABLE", before)
         elif after.tables.get(name) != table or any(
             states.get(one.name, one.firing) != one.firing for one in before.triggers.get(name, ())
         ):
-            check_not_in_use(txn, (name,), "ALTER TABLE")
+            check_not_in_use(txn, (name,), "ALTER TABLE", before)
         elif len(after.indexes_of(name)) > len(before.indexes_of(name)):
             check_not_in_use(txn, (name,), "CREATE INDEX")

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import TYPE_CHECKING, Final, get_args
 
 from exdbsql.engine.mvcc.versions import Row
@@ -66,6 +67,14 @@ class EventTriggers:
         self.has_early = any(t.is_early for t in self.after_row)
         columns = () if table is None else table.columns
         self.generated = frozenset(at for at, column in enumerate(columns) if column.generated is not None)
+        self._table = table
+
+    @cached_property
+    def through_ancestor(self) -> "EventTriggers":
+        """The triggers of a partition that a change of one of its ancestors fires."""
+        found = EventTriggers(self._table, self.event, (*self.before_row, *self.after_row))
+        found.key = "", self.event  # It is no statement on the partition.
+        return found
 
 
 NO_TRIGGERS: Final = {event: EventTriggers(None, event, ()) for event in get_args(Event)}

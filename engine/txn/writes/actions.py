@@ -4,20 +4,25 @@ An action is a change of the referencing table, and fires its triggers. As in Po
 Tables whose keys are not enforced get waivers instead (:mod:`exdbsql.engine.txn.waivers`).
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.partitions.bounds import admits
+from exdbsql.engine.txn.constraints import partition_violation
 from exdbsql.engine.txn.foreign_keys import Reference
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.events import Events, RowEvent, fire
 from exdbsql.engine.txn.waivers import is_enforced, waive
+from exdbsql.engine.txn.writes.partitions import PartitionWriter, in_root, routing_of
 from exdbsql.engine.txn.writes.references import Child, Gone, check_children, check_references, locked_children
 from exdbsql.schema.base.lock_modes import KEY_SHARE, REPLACED, UPDATED
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.partition_references import all_copies
+from exdbsql.schema.model.partition_tree import original_of
 from exdbsql.schema.model.table import ReferentialAction
 
 if TYPE_CHECKING:
@@ -40,7 +45,12 @@ def run_after(statement: "Statement", events: Events, store: TableStore) -> None
         if triggers.has_early:
             fire(txn, events, _only(events, part, early=True))
         for reference in incoming:
-            if gone := _gone(reference, part):
+            if statement.moved and reference.tree is not None and triggers.event == "DELETE":
+                for key, old, _, _ in part:
+                    new = statement.moved.get((store, key))
+                    if gone := _gone(reference, [(key, old, new, None)]):
+                        _act(statement, reference, gone, deletes=new is None)
+            elif gone := _gone(reference, part):
                 _act(statement, reference, gone, deletes=triggers.event == "DELETE")
         if outgoing:
             statement.checks.append(partial(_check_written, statement, store, part))
@@ -108,6 +118,8 @@ def _act(statement: "Statement", reference: Reference, gone: Gone, *, deletes: b
     elif action is ReferentialAction.RESTRICT:
         for value, _, _ in locked_children(txn, reference, gone, KEY_SHARE):
             raise reference.remaining_child(value)
+    elif reference.child.definition.partition_key or reference.child.definition.partition_of:
+        _act_on_partitions(statement, reference, action, gone, deletes)
     else:
         change = partial(_change_children, statement, reference, action, gone, deletes)
         may_leave_rows = action is ReferentialAction.SET_DEFAULT or statement.has_triggers(reference.child)
@@ -140,6 +152,8 @@ def _change_children(
         statement.before_statement(triggers)
         rows = [None] * len(children) if removes else _new_rows(txn, reference, action, gone, columns, children)
         accepted = txn.row_rules(store).accepted
+        if store.definition.partition_of is not None:
+            accepted = partial(_accepted_in_partition, store, admits(txn.dictionary, store.name))
         if triggers.before_row or triggers.before_statement or txn.row_rules(store).checks_use_session:
             for (_, key, old), new in zip(children, rows, strict=True):
                 if preempted:
@@ -153,6 +167,62 @@ def _change_children(
         statement.after_statement(triggers)
     finally:
         txn.trigger_depth -= 1
+
+
+def _act_on_partitions(
+    statement: "Statement", reference: Reference, action: ReferentialAction, gone: Gone, deletes: bool
+) -> None:
+    """The table that declares the key acts for all its copies, because a row may move between their leaves."""
+    txn = statement.txn
+    if action is ReferentialAction.SET_DEFAULT or statement.has_triggers(reference.child):
+        statement.checks.append(partial(check_children, txn, reference, gone))
+    table = txn.dictionary.tables[reference.child.name]
+    if original_of(table, reference.key.name, "foreign key") is None:
+        function = _change_children if table.partition_key is None else _change_leaves
+        change = partial(function, statement, reference, action, gone, deletes)
+        if owner := _other_owner(txn, reference.child, runs_code=True):
+            txn.given_values.run_as(owner, change)
+        else:
+            change()
+
+
+def _change_leaves(
+    statement: "Statement", reference: Reference, action: ReferentialAction, gone: Gone, deletes: bool
+) -> None:
+    """Like `_change_children`, for a partitioned table. All rows are found before the first one changes."""
+    txn, removes = statement.txn, deletes and action is ReferentialAction.CASCADE
+    columns = (deletes and reference.key.on_delete_columns) or reference.key.columns
+    triggers = statement.triggers_of(reference.child, "DELETE" if removes else "UPDATE", columns)
+    table = txn.dictionary.tables[reference.child.name]
+    routing = routing_of(txn.definitions, table, columns, is_observed=True)
+    names = {(one.name, name) for one, name in all_copies(txn.dictionary, table, reference.key.name, "foreign key")}
+    copies = {one.child: one for one in txn.links.incoming[reference.parent] if one.name in names}
+    children: list[Child] = [
+        (value, (leaf.number, key), in_root(leaf, row))
+        for leaf in routing.tree.leaves
+        for value, key, row in locked_children(txn, copies[leaf.store], gone, REPLACED if removes else UPDATED)
+    ]
+    writer = PartitionWriter(statement, routing)
+    txn.trigger_depth += 1
+    try:
+        statement.before_statement(triggers)
+        rows = [None] * len(children) if removes else _new_rows(txn, reference, action, gone, columns, children)
+        for (_, key, old), new in zip(yielding(children), rows, strict=True):
+            if new is None:
+                if writer.before_delete(key, old) is not None:
+                    writer.delete(triggers, key, old)
+            elif (row := writer.before_update(triggers, key, old, new)) is not None:
+                writer.update(triggers, key, old, writer.accepted(row))
+        statement.check_keys()
+        statement.after_statement(triggers)
+    finally:
+        txn.trigger_depth -= 1
+
+
+def _accepted_in_partition(store: TableStore, fits: Callable[[Row], bool], row: Row, txn: Transaction) -> Row:
+    if not fits(row):
+        partition_violation(store.name)
+    return txn.row_rules(store).accepted(row, txn)
 
 
 def _new_rows(

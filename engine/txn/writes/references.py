@@ -22,6 +22,8 @@ from exdbsql.engine.txn.writes.rows import Changed
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.lock_modes import KEY_SHARE
 from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.model.partition_references import all_copies
+from exdbsql.schema.model.table import UniqueKey
 
 Gone = dict[Value, Row | None]
 """Each referenced value that a change has removed, with the new version of its row, or None after a deletion."""
@@ -42,8 +44,8 @@ def check_references(txn: Transaction, store: TableStore, changed: Changed) -> N
             for key, old in changed.items():
                 if (row := writes[key]) is not None and (old is None or read(old) != read(row)):
                     values[read(row)] = None
-            if values:
-                _check_values(txn, reference, values, txn.takes_locks)
+            for one, some in reference.by_leaf(values) if values else ():
+                _check_values(txn, one, some, txn.takes_locks)
 
 
 def _without_parent(txn: Transaction, reference: Reference, values: Iterable[Value]) -> list[Value]:
@@ -134,11 +136,11 @@ def check_all(txn: Transaction, references: Iterable[Reference]) -> None:
         for changes in row_changes(txn, reference.child):
             rows = (row for _, old, row in changes if row and (old is None or read(old) != read(row)))
             check_parents(txn, reference, (row for row in rows if read(row) not in waived))
-        for changes in row_changes(txn, reference.parent):
-            gone = {reference.parent_value(old): row for _, old, row in changes if old}
-            check_children(
-                txn, reference, {v: row for v, row in gone.items() if not (reference.is_null(v) or v in waived)}
-            )
+        for store in filter(txn.by_table.__contains__, reference.parent_stores):
+            one = reference if store is reference.parent else reference.to_leaf(store)
+            for changes in row_changes(txn, store):
+                gone = {one.parent_value(old): row for _, old, row in changes if old}
+                check_children(txn, one, {v: row for v, row in gone.items() if not (one.is_null(v) or v in waived)})
 
 
 def set_constraints(txn: Transaction, names: Sequence[str] | None, *, deferred: bool) -> None:
@@ -149,6 +151,8 @@ def set_constraints(txn: Transaction, names: Sequence[str] | None, *, deferred: 
         IntegrityError: 23503, 23505.
     """
     references, keys = named_constraints(txn.definitions, names)
+    if names and (copies := _copies_in_partitions(txn, references, keys)):
+        references, keys = named_constraints(txn.definitions, names := [*dict.fromkeys((*names, *copies))])
     if not deferred:
         check_all(txn, [one for one in references if txn.deferral.is_deferred(one.key)])
         for store, key in keys:
@@ -158,3 +162,11 @@ def set_constraints(txn: Transaction, names: Sequence[str] | None, *, deferred: 
             if overlay is not None and txn.deferral.is_deferred(key):
                 constraints.check_index(overlay, store.indexes[key.name], txn.snapshot)
     txn.deferral = txn.deferral.after(names, deferred=deferred)
+
+
+def _copies_in_partitions(
+    txn: Transaction, references: list[Reference], keys: list[tuple[TableStore, UniqueKey]]
+) -> list[str]:
+    originals = [(one.child.definition, one.key.name, "foreign key") for one in references]
+    originals += [(store.definition, key.name, "index") for store, key in keys]
+    return [name for original in originals for _, name in all_copies(txn.dictionary, *original)]

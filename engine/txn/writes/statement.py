@@ -7,14 +7,14 @@
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import islice, repeat
+from itertools import repeat
 from typing import NamedTuple, Self
 
 from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.large.pending_rows import BATCH_BYTES, PendingRows, sized_batches
+from exdbsql.engine.txn.large.pending_rows import BATCH_BYTES
 from exdbsql.engine.txn.large.spilling import measure_of
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locks import catch_up
@@ -24,6 +24,7 @@ from exdbsql.engine.txn.triggers.events import Events, RowEvent, Transition, app
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers, RelationTriggers
 from exdbsql.engine.txn.writes.actions import run_after
 from exdbsql.engine.txn.writes.rows import Changed, check_keys, insert_rows
+from exdbsql.engine.txn.writes.spilled_events import SpilledEvents
 from exdbsql.schema.base.lock_modes import REPLACED
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import OperationalError
@@ -55,10 +56,13 @@ class Statement:
     Attributes:
         checks: the pending checks of foreign keys. Without triggers, they wait until all actions have run.
         rewritten: the updated rows that the transaction had written before.
+        moved: the new versions of the referenced rows that have left a partition, by their former place.
     """
 
     _open: Events | None = None
-    _earlier: PendingRows | None = None
+    _earlier: SpilledEvents | None = None
+    _unspilled = 0
+    moved: dict[tuple[TableStore, Key], Row] | None = None
 
     def __init__(
         self, txn: Transaction, relations: Mapping[str, RelationTriggers] | None = None, names: tuple[str, ...] = ()
@@ -93,6 +97,15 @@ class Statement:
         """The triggers that a referential action fires."""
         relation = self._relations.get(store.name)
         return NO_TRIGGERS[event] if relation is None else self.select(Target(relation, (), columns), event)
+
+    def triggers_of_leaf(self, store: TableStore, event: Event, columns: tuple[str, ...]) -> EventTriggers:
+        """The row triggers that a change of a partitioned table fires in a leaf."""
+        if store.name not in self._relations:
+            return NO_TRIGGERS[event]
+        triggers = self.triggers_of(store, event, columns).through_ancestor
+        if triggers.key not in self._transitions:
+            self._transitions[triggers.key] = Transition()
+        return triggers
 
     def select(self, target: Target, event: Event) -> EventTriggers:
         """The triggers that an event of a change fires."""
@@ -194,6 +207,7 @@ class Statement:
         if store.checked_indexes:
             self._unchecked.setdefault(store, {}).update(keys)
         self._queue_rows(triggers, store, zip(keys, repeat(None), rows, repeat(None)))
+        self._unspilled += len(rows)
         return keys
 
     def change(self, triggers: EventTriggers, store: TableStore, writes: dict[Key, Row | None], olds: Changed) -> None:
@@ -246,31 +260,27 @@ class Statement:
             self._queue.append(last)
         last.rows.extend(events)
 
-    def spill_events(self, store: TableStore) -> None:
-        """Move the queued events out of memory. The statement must only insert, and only into this table."""
-        if (events := self._open) is None or not events.rows:
-            return
-        every = events.triggers.after_row
-        if every or self.txn.links.outgoing.get(store):
-            if len(events.rows) * measure_of(store)([events.rows[-1][2] or ()]) < BATCH_BYTES // 8:
-                return
-            if self._earlier is None:
-                self._earlier = PendingRows(self.txn._database, store.definition)
-            labels = ((key, None if some is None else tuple(map(every.index, some))) for key, _, _, some in events.rows)
-            for rows, size in sized_batches((event[2] or () for event in events.rows), measure_of(store)):
-                self._earlier.add(rows, size, list(islice(labels, len(rows))))
-        events.rows.clear()
+    def capture(self, triggers: EventTriggers, old: Row | None, new: Row | None) -> None:
+        """Add a row of a leaf to the transition tables of its partitioned table."""
+        if triggers.has_transition_tables:
+            transition = self._transitions[triggers.key]
+            transition.old_rows += () if old is None else (old,)
+            transition.new_rows += () if new is None else (new,)
 
-    def _run_spilled_events(self, earlier: PendingRows, events: Events) -> None:
-        assert events.store is not None
-        every = events.triggers.after_row
-        for rows, labels in earlier.batches():
-            pairs = zip(rows, labels, strict=True)
-            batch: list[RowEvent] = [
-                (key, None, row, some and [every[at] for at in some]) for row, (key, some) in pairs
-            ]
-            run_after(self, events._replace(rows=batch), events.store)
-            self.run_checks()
+    def note_move(self, store: TableStore, key: Key, new: Row) -> None:
+        """Add a row to `moved`."""
+        if self.moved is None:
+            self.moved = {}
+        self.moved[store, key] = new
+
+    def spill_events(self) -> None:
+        """Move the queued events out of memory, if they are many. The statement must only insert."""
+        if (last := self._open) is None or last.store is None or not last.rows:
+            return
+        if self._unspilled * measure_of(last.store)([last.rows[-1][2] or ()]) >= BATCH_BYTES // 8:
+            self._earlier = self._earlier or SpilledEvents(self.txn, last.store)
+            self._earlier.add(self._queue)
+            self._queue, self._open, self._unspilled = [], None, 0
 
     # The end
 
@@ -297,7 +307,9 @@ class Statement:
         if self.fires_triggers:
             deferred.check_memory(txn, sum(len(events.rows) for events in self._queue))
         if self._earlier is not None:
-            self._run_spilled_events(self._earlier, self._queue[0])
+            for events, store in self._earlier.read():
+                run_after(self, events, store)
+                self.run_checks()
         for events in self._queue:  # Actions append to it.
             if preempted:
                 give_way()

@@ -49,6 +49,7 @@ from exdbsql.engine.query.semantics.outputs import convert_outputs
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns, alias_of, table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.model.domains import expanded
+from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import TEXT, XID
@@ -296,4 +297,8 @@ def _merge_events(node: syntax.Change) -> list[str]:
 def _checked_row(context: StatementContext, table: Table) -> CheckedRow:
     table, rel = expanded(table), context.new_rel()
     checks = [(c.name, bound_check(context.dictionary, table, c.expression, rel)) for c in table.checks]
+    known = {check.expression for check in table.checks}
+    for partition in subtree_of(context.dictionary, table)[1:]:
+        own = (check for check in partition.checks if check.expression not in known)
+        checks += [(c.name, bound_check(context.dictionary, partition, c.expression, context.new_rel())) for c in own]
     return CheckedRow(table, rel, tuple(checks), generated_columns(table, context.dictionary, rel))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from typing import Final
 
 from exdbsql.engine.query.binder.definitions import generated_columns, selected
 from exdbsql.engine.query.binder.queries.query import QueryBinder
@@ -16,10 +17,14 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.model import table as model
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.partition_references import keys_to_rows
+from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.row_types import row_type
 from exdbsql.schema.model.table import ONLY_CHECKS, ReferentialAction, Table, TableKind, View
 from exdbsql.schema.model.triggers import Event
 from exdbsql.schema.syntax.parse import parse_statement
+
+_OF_MOVED_ROW: Final[tuple[Event, ...]] = ("UPDATE", "DELETE", "INSERT")
 
 
 def view_as_table(dictionary: Dictionary, view: View) -> Table:
@@ -68,18 +73,42 @@ def firing(dictionary: Dictionary, table: Table, events: Sequence[Event], column
     """The triggers of a change whose SET names `columns`, or None if it can fire none."""
     if not dictionary.triggers:
         return None
+    if table.partition_key is not None:
+        return _firing_in_partitions(dictionary, table, events, columns)
     has_own = _has_triggers(dictionary, table, events)
     is_any = has_own or any(column.generated for column in table.columns)
-    reached = {
-        child.name: child
-        for event in events
-        for child, done in _actions(dictionary, table, event, None if is_any else columns)
-        if _has_triggers(dictionary, child, (done,))
-    }
+    reached = _reached(dictionary, table, events, None if is_any else columns)
     if not (has_own or reached):
         return None
     others = tuple(bound_triggers(dictionary, child) for child in reached.values())
     return Firing(bound_triggers(dictionary, table), others, tuple(events), tuple(columns))
+
+
+def _firing_in_partitions(
+    dictionary: Dictionary, table: Table, events: Sequence[Event], columns: Collection[str]
+) -> Firing | None:
+    possible = _OF_MOVED_ROW if "UPDATE" in events else events
+    partitions = [one for one in subtree_of(dictionary, table)[1:] if _has_triggers(dictionary, one, possible)]
+    reached = {one.name: one for one in partitions} | _reached(dictionary, table, possible, None)
+    if not (reached or _has_triggers(dictionary, table, events)):
+        return None
+    precedes = any(
+        one.timing == "BEFORE" and one.for_each_row for part in partitions for one in dictionary.triggers[part.name]
+    )
+    others = tuple(bound_triggers(dictionary, one) for one in reached.values())
+    return Firing(bound_triggers(dictionary, table), others, tuple(events), tuple(columns), precedes)
+
+
+def _reached(
+    dictionary: Dictionary, table: Table, events: Sequence[Event], columns: Collection[str] | None
+) -> dict[str, Table]:
+    """The tables whose triggers referential actions may fire."""
+    return {
+        child.name: child
+        for event in events
+        for child, done in _actions(dictionary, table, event, columns)
+        if _has_triggers(dictionary, child, (done,))
+    }
 
 
 def _has_triggers(dictionary: Dictionary, table: Table, events: Sequence[Event]) -> bool:
@@ -94,12 +123,13 @@ def _actions(
     todo: list[tuple[str, Event]] = [] if event == "INSERT" else [(table.name, event)]
     seen: set[tuple[str, Event]] = set()
     for parent, cause in todo:
-        for child, key in dictionary.referencing(parent):
+        for child, key in keys_to_rows(dictionary, parent):
             action = key.on_delete if cause == "DELETE" else key.on_update
             is_kept = cause == "UPDATE" and columns is not None and set(columns).isdisjoint(key.parent_columns)
             effect: Event = cause if action is ReferentialAction.CASCADE else "UPDATE"
-            if action not in ONLY_CHECKS and not is_kept and (child.name, effect) not in seen:
-                seen.add((child.name, effect))
-                todo.append((child.name, effect))
-                yield child, effect
+            for done in _OF_MOVED_ROW if effect == "UPDATE" and child.partition_of else (effect,):
+                if action not in ONLY_CHECKS and not is_kept and (child.name, done) not in seen:
+                    seen.add((child.name, done))
+                    todo += [] if done == "INSERT" else [(child.name, done)]
+                    yield child, done
         columns = None
