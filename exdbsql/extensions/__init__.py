@@ -8,7 +8,6 @@ Module           Attribute            Registered in
 ``functions``    `MODULE`             :mod:`exdbsql.engine.query.functions.registry`
 ``indexing``     `OPERATOR_CLASSES`   :mod:`exdbsql.engine.mvcc.operator_classes`
 ``triggers``     `TRIGGER_FUNCTIONS`  :mod:`exdbsql.engine.txn.triggers.built_in`
-``catalog``      `RELATIONS`          :mod:`exdbsql.engine.query.catalog.system_views`
 ================ ==================== ===================================================
 
 Only the manifest is required. Clients load ``types``, so it must not import the engine.

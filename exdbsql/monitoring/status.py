@@ -71,7 +71,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
     cluster, role = None, "standalone"
     if database.replication is not None:
         node = database.replication.node
-        cluster, role = _cluster(node), "detached" if node.is_detached else node.status().role
+        cluster, role = cluster_status(node), "detached" if node.is_detached else node.status().role
     states = Counter(session.state for session in database.sessions())
     has_disk_failure = database.storage is not None and database.storage.is_failing
     reason = why_not_ready(cluster, is_closed=database.is_closed, has_disk_failure=has_disk_failure)
@@ -178,7 +178,8 @@ def _disk(disk: Disk) -> DiskStatus | None:
     return DiskStatus(disk.file_bytes(), disk.memory_bytes, max(cache.reads - cache.misses, 0), cache.misses)
 
 
-def _cluster(node: ClusterNode) -> ClusterStatus:
+def cluster_status(node: ClusterNode) -> ClusterStatus:
+    """The cluster as a node sees it."""
     report, state, info = node.quorum_report(), node.cluster_state(), node.info()
     members = tuple(
         MemberStatus(

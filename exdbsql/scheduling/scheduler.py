@@ -101,7 +101,9 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._scheduler.links.add(self)
         disconnect = partial(self._scheduler.in_loop, self._end_by_command)
         self._session.timer.time_all()
-        self._session.client = Client(transport.get_extra_info("peername"), disconnect, self._cancel_by_command)
+        tls = transport.get_extra_info("ssl_object")
+        cipher = tls and (tls.cipher()[0], tls.version(), tls.cipher()[2])
+        self._session.client = Client(transport.get_extra_info("peername"), disconnect, self._cancel_by_command, cipher)
         self._descriptor = transport.get_extra_info("socket").fileno()
         receiver = transport if isinstance(transport, TlsTransport) else self
         self._is_plain = receiver is self and os.name == "posix"

@@ -67,6 +67,8 @@ class Client(NamedTuple):
     peer: object
     disconnect: Callable[[Error], None]
     cancel: Callable[[], None]
+    cipher: tuple[str, str, int] | None = None
+    """With TLS, the name of the cipher, the version of the protocol and the bits of the key."""
 
 
 class SessionRegistry(SessionOwner, Protocol):

@@ -12,7 +12,7 @@ from exdbsql.schema.base.identifiers import quote_name
 
 _PACKAGE: Final = "exdbsql.extensions"
 
-Field = Literal["types", "functions", "operators", "operator_classes", "relations", "refused"]
+Field = Literal["types", "functions", "operators", "operator_classes", "refused"]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -28,7 +28,6 @@ class Manifest:
         operators: the symbols of its operators.
         operator_classes: the names of its operator classes.
         trigger_functions: the keys of ``triggers.TRIGGER_FUNCTIONS``. Every database has them.
-        relations: the names of the relations of pg_catalog that it supplies.
         overloaded: those of an extension's `functions` whose names every database has too.
         scalar_method: the index method of all its operator classes, if they are the defaults for core types.
         refused: the names of functions that PostgreSQL's version has and this one lacks. A call raises 0A000.
@@ -44,7 +43,6 @@ class Manifest:
     operator_classes: tuple[str, ...] = ()
     settings: tuple[DeclaredSetting, ...] = ()
     trigger_functions: tuple[str, ...] = ()
-    relations: tuple[str, ...] = ()
     scalar_method: str | None = None
     overloaded: tuple[str, ...] = ()
     refused: tuple[str, ...] = ()

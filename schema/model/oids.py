@@ -9,6 +9,9 @@ from typing import Final
 from zlib import crc32
 
 from exdbsql.schema.base.stored_names import bare_name, stored_schema
+from exdbsql.schema.catalogs.declarations import (
+    stored_system_relation,
+)
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.types.composite_types import Composite
@@ -52,7 +55,7 @@ class Oids:
 
     def relation(self, name: str) -> int:
         """The OID of a table, view, sequence or index."""
-        return self.named("class", name)
+        return system.oid if (system := stored_system_relation(name)) else self.named("class", name)
 
     def rule(self, view: str) -> int:
         """The OID of a view's rule."""
@@ -86,6 +89,8 @@ class Oids:
 
     def row_types(self, relation: str) -> tuple[int, int]:
         """The OIDs of the row type of a table or view, and of its array type."""
+        if system := stored_system_relation(relation):
+            return system.oids[1], system.oids[2]
         seed = self._seed("class", relation)
         return derived_oid("row type", seed), derived_oid("row array type", seed)
 

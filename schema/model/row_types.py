@@ -1,12 +1,17 @@
 """The row types of tables and views. They are derived from the definitions and are not entries of the dictionary."""
 
-from functools import lru_cache
+from functools import cache, lru_cache
 from typing import TYPE_CHECKING
 
 from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, split_name, stored_name
+from exdbsql.schema.catalogs.declarations import (
+    SystemRelation,
+    stored_system_relation,
+)
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
+from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import is_built_in
@@ -42,6 +47,19 @@ def _row_type(name: str, columns: tuple[Column, ...]) -> Composite:
     return composite_type(row_type_name(name), members, "table")
 
 
+@cache
+def system_columns(relation: SystemRelation) -> tuple[Column, ...]:
+    """The columns of a system relation, in the form of a table's."""
+    typed = ((one, *base_and_domain(one.type)) for one in relation.attributes)
+    return tuple(Column(one.name, base, one.not_null, domain=domain) for one, base, domain in typed)
+
+
+@cache
+def system_row_type(relation: SystemRelation) -> Composite:
+    """The type of a system relation's rows. All databases share it."""
+    return _row_type(stored_name("", relation.schema, relation.name), system_columns(relation))
+
+
 def find_type(dictionary: "Dictionary", name: str) -> SqlType | None:
     """The user-defined type or row type with a stored name.
 
@@ -52,4 +70,6 @@ def find_type(dictionary: "Dictionary", name: str) -> SqlType | None:
     relation = relation_of(name)
     if (table := dictionary.tables.get(relation)) is not None:
         return row_type(table)
+    if (system := stored_system_relation(relation)) is not None:
+        return system_row_type(system)
     return composite_type(row_type_name(relation), (), "view") if relation in dictionary.views else None

@@ -22,12 +22,15 @@ from exdbsql.schema.base.stored_names import (
     stored_schema,
     temporary_name,
 )
+from exdbsql.schema.catalogs.declarations import (
+    SystemRelation,
+    find_system_relation,
+)
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey, schema_key
 from exdbsql.schema.model.extensions import with_shown_members
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import find_type, relation_of
-from exdbsql.schema.model.system_catalogs import CATALOGS
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import TypeScope, unreserved_folder
 
@@ -161,10 +164,22 @@ class Names:
 
     def relation(self, parts: Sequence[str]) -> str:
         """The stored name for ``[[database.]schema.]name``. The relation need not exist."""
-        stored = self._resolve(parts, self.is_relation)
-        if parts[0] in CATALOGS and len(parts) == 1 and self.is_relation(stored) and self.yields(stored, "pg_catalog"):
-            return stored_name(self.path.database, "pg_catalog", parts[0])
-        return stored
+        return self._or_system(parts, self._resolve(parts, self.is_relation), self.is_relation)
+
+    def _or_system(self, parts: Sequence[str], stored: str, exists: Callable[[str], bool]) -> str:
+        """The system relation that an unqualified name means in place of `stored`, or else `stored`."""
+        if len(parts) > 1:
+            return stored
+        system = find_system_relation("pg_catalog", parts[0])
+        if system is None and "information_schema" in self.path.schemas:
+            system = find_system_relation("information_schema", parts[0])
+        if system is None or (exists(stored) and not self.yields(stored, system.schema)):
+            return stored
+        return self.stored(system)
+
+    def stored(self, relation: SystemRelation) -> str:
+        """The stored name of a system relation in this database."""
+        return stored_name(self.path.database, relation.schema, relation.name)
 
     def yields(self, stored: str, schema: str) -> bool:
         """Whether a built-in object or an extension's member in `schema` hides the user's object of its name.
@@ -208,7 +223,11 @@ class Names:
     def type_or_relation(self, parts: Sequence[str]) -> str:
         """Like `type`, but a table or view stands for its row type."""
         known = self.dictionary
-        return self._resolve(parts, lambda name: name in known.types or name in known.tables or name in known.views)
+
+        def exists(name: str) -> bool:
+            return name in known.types or name in known.tables or name in known.views
+
+        return self._or_system(parts, self._resolve(parts, exists), exists)
 
     def routines(self, parts: Sequence[str]) -> list[Routine]:
         """The routines that ``[[database.]schema.]name`` may mean, in the order of the path.

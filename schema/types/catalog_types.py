@@ -27,7 +27,7 @@ class CatalogType(SqlType):
 
 def is_vector(t: SqlType | None) -> bool:
     """Whether this is int2vector, oidvector or an array cast from one. Their subscripts start at 0."""
-    return isinstance(t, CatalogType) and t.is_array and t is not NUMBERED_ELEMENT
+    return isinstance(t, CatalogType) and t.is_array and t.alias not in ("record", "anyarray")
 
 
 CHAR: Final = CatalogType('"char"', 18, TEXT)

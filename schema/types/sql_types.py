@@ -48,6 +48,7 @@ from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.types import (
+    acl_items,
     array_types,
     enum_types,
     identifier_types,
@@ -68,7 +69,7 @@ from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.typed_value import TypedValue
 
-for _module in (standard_types, identifier_types, network_types, record_types, row_version_types):
+for _module in (standard_types, identifier_types, network_types, record_types, row_version_types, acl_items):
     TYPES.register(_module.TYPES)
 
 GUARD_NAMES: Final[dict[str, object]] = {

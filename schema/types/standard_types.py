@@ -73,6 +73,8 @@ TYPES: Final = (
         ("anyrange", 3831), ("anymultirange", 4537), ("anycompatiblerange", 5080), ("anycompatiblemultirange", 4538))),
     _T("trigger", "trigger", 2279, 0, 4, "Pip", io_prefix="trigger_"),
     _T("event_trigger", "event_trigger", 3838, 0, 4, "Pip", io_prefix="event_trigger_"),
+    *(_T(name, name, oid, 0, -1, "Zix", io_prefix=f"{name}_", collation_oid=100) for name, oid in (
+        ("pg_node_tree", 194), ("pg_ndistinct", 3361), ("pg_dependencies", 3402), ("pg_mcv_list", 5017))),
     _T("refcursor", "refcursor", 1790, 2201, -1, "Uix", base="text", io_prefix="text",
        binary=BinaryForm(str.encode, bytes.decode)),
 )  # fmt: skip

@@ -94,6 +94,13 @@ _PLACES: Final = {
 _OFFSET_OF: Final = {name: hours for hours, names in _HOURS_EAST.items() for name in names.split()}
 _PLACE_OF: Final = {name: place for place, names in _PLACES.items() for name in names.split()}
 _USUAL_NAME: Final = re.compile(r"UTC|(?!Posix/|Right/)[A-Z][a-z]+(?:[/_][A-Z][a-z]+)+")
+ABBREVIATIONS: Final = (*_OFFSET_OF, *_PLACE_OF)
+_SUMMER: Final = """
+acdt acsst adt aedt aesst akdt almst awsst azost bdst brst bst cadt cdt cest cetdst chadt clst edt eest eetdst egst
+fjst fnst idt kdt kgst mdt mest mesz metdst msd must ndt nzdt pdt pkst pmdt pyst sadt ulast uyst uzst wadt wdt wetdst
+wgst yekst
+"""
+SUMMER_ABBREVIATIONS: Final = _SUMMER.split()
 _POSIX: Final = re.compile(r"(?:[a-z]*|<[^>]*>)([+-]?)(\d\d?)(?::([0-5]?\d)(?::([0-5]?\d))?)?", re.ASCII)
 _OFFSET: Final = re.compile(r"([+-])\s*(\d{1,9})(?::(\d{0,9})(?::(\d{0,9}))?)?", re.ASCII)
 _LARGEST_OFFSET_HOURS: Final = 15

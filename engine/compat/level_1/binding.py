@@ -271,12 +271,6 @@ def _system_relation(current: AnyFunction, binder: FromBinder, node: syntax.Tabl
     return plan
 
 
-@LEVEL_1.replaces(FromBinder.function_view)
-def _function_view(current: AnyFunction, *arguments: Any) -> None:
-    if current(*arguments) is not None:
-        LEVEL_1.refuse("a view of the system catalogs")
-
-
 @LEVEL_1.replaces(CommonTables.in_order)
 def _in_written_order(current: AnyFunction, tables: CommonTables, node: syntax.With) -> Any:
     return current(tables, replace(node, is_recursive=False))

@@ -2,14 +2,13 @@
 
 from collections.abc import Iterable, Iterator
 from itertools import chain
-from typing import Final
 
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.definitions import constraints, domain_constraints
 from exdbsql.engine.query.catalog.extensions import members
 from exdbsql.engine.query.catalog.procedures import Procedures
 from exdbsql.engine.query.catalog.relations import defaults
-from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
 from exdbsql.schema.changes.extension_uses import dependents
 from exdbsql.schema.changes.routine_uses import Use, called
@@ -204,7 +203,8 @@ def _user(source: CatalogSource, use: Use) -> _Address:
     return _holder(source, StoredText("", like.get(place, place), owner, member))
 
 
-def _dependencies(source: CatalogSource) -> Rows:
+def pg_depend(source: CatalogSource) -> Rows:
+    """The rows of ``pg_depend``."""
     for edges in (
         _of_relations,
         _of_types,
@@ -222,10 +222,3 @@ def _dependencies(source: CatalogSource) -> Rows:
 
 def _extension_rows(source: CatalogSource) -> Rows:
     return [(*dependent, *referenced, kind) for dependent, referenced, kind in dict.fromkeys(_of_extensions(source))]
-
-
-RELATIONS: Final = {
-    "pg_depend": SystemView(
-        "classid:o objid:o objsubid:i refclassid:o refobjid:o refobjsubid:i deptype:c", _dependencies
-    )
-}

@@ -1,10 +1,9 @@
 """Builds the catalogs of extensions, and lists their members."""
 
 from collections.abc import Iterator
-from typing import Final
 
 from exdbsql.engine.query.catalog import index_methods, oids, roles
-from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.functions.catalog_functions import EXTENSIONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind
 from exdbsql.schema.base.manifests import Manifest
@@ -35,7 +34,8 @@ def search_dictionaries(source: CatalogSource) -> Iterator[tuple[int, str, Manif
             yield one.oid, one.name, extension.manifest
 
 
-def _installed(source: CatalogSource) -> Rows:
+def pg_extension(source: CatalogSource) -> Rows:
+    """The rows of ``pg_extension``."""
     yield oids.PLPGSQL_EXTENSION, "plpgsql", oids.OWNER, NAMESPACES["pg_catalog"], False, "1.0", None, None
     for one in source.extensions:
         name, namespace = one.manifest.name, source.namespace_oid(source.folders[one.manifest])
@@ -43,23 +43,14 @@ def _installed(source: CatalogSource) -> Rows:
         yield oids.extension_oid(name), name, owner, namespace, True, one.version, None, None
 
 
-def _available(source: CatalogSource) -> list[tuple[str, str | None, str | None, str]]:
+def pg_available_extensions(source: CatalogSource) -> list[tuple[str, str | None, str | None, str]]:
+    """The rows of ``pg_available_extensions``."""
     installed = {"plpgsql": "1.0"} | {one.manifest.name: one.version for one in source.extensions}
     return [(name, version, installed.get(name), comment) for name, version, comment in EXTENSIONS]
 
 
-def _versions(source: CatalogSource) -> Rows:
-    for name, version, installed, comment in _available(source):
+def pg_available_extension_versions(source: CatalogSource) -> Rows:
+    """The rows of ``pg_available_extension_versions``."""
+    for name, version, installed, comment in pg_available_extensions(source):
         schema = "pg_catalog" if name == "plpgsql" else None
         yield name, version, installed == version, True, True, schema is None, schema, None, comment
-
-
-RELATIONS: Final = {
-    "pg_extension": SystemView(
-        "oid:o extname:n extowner:o extnamespace:o extrelocatable:b extversion extconfig:O extcondition:T", _installed
-    ),
-    "pg_available_extensions": SystemView("name:n default_version installed_version comment", _available),
-    "pg_available_extension_versions": SystemView(
-        "name:n version installed:b superuser:b trusted:b relocatable:b schema:n requires:N comment", _versions
-    ),
-}

@@ -1,14 +1,14 @@
 """Builds the catalogs of index methods and operator classes."""
 
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from exdbsql.engine.mvcc.built_in_classes import CLASSES
 from exdbsql.engine.mvcc.index_methods import classes_of, find_class
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.directory import Trait
-from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.schema.base.manifests import Manifest, manifests
 from exdbsql.schema.model.oids import derived_oid
 from exdbsql.schema.model.table import PATTERN_CLASSES, IndexColumn, IndexDef
@@ -81,7 +81,8 @@ def listed_classes(source: CatalogSource) -> list[ListedClass]:
     return list({one.oid: one for one in _classes(source)}.values())
 
 
-def _class_rows(source: CatalogSource) -> list[tuple[object, ...]]:
+def pg_opclass(source: CatalogSource) -> list[tuple[object, ...]]:
+    """The rows of ``pg_opclass``."""
     return [
         (
             *(one.oid, oids.method_oid(one.method), one.name, source.namespace_oid(source.folders[one.folder])),
@@ -91,21 +92,13 @@ def _class_rows(source: CatalogSource) -> list[tuple[object, ...]]:
     ]
 
 
-def _families(source: CatalogSource) -> Rows:
-    return [one[:5] for one in _class_rows(source) if one[0] == one[5]]
+def pg_opfamily(source: CatalogSource) -> Rows:
+    """The rows of ``pg_opfamily``."""
+    return [one[:5] for one in pg_opclass(source) if one[0] == one[5]]
 
 
-def _methods(source: CatalogSource) -> Rows:
+def pg_am(source: CatalogSource) -> Rows:
+    """The rows of ``pg_am``."""
     yield 2, "heap", "-", "t"
     supplied = (one.method for extension in source.extensions for one in classes_of(extension.manifest))
     yield from ((oids.method_oid(name), name, "-", "i") for name in dict.fromkeys((*oids.METHODS, *supplied)))
-
-
-RELATIONS: Final = {
-    "pg_am": SystemView("oid:o amname:n amhandler:p amtype:c", _methods),
-    "pg_opclass": SystemView(
-        "oid:o opcmethod:o opcname:n opcnamespace:o opcowner:o opcfamily:o opcintype:o opcdefault:b opckeytype:o",
-        _class_rows,
-    ),
-    "pg_opfamily": SystemView("oid:o opfmethod:o opfname:n opfnamespace:o opfowner:o", _families),
-}

@@ -23,7 +23,12 @@ from exdbsql.engine.query.catalog.source import CatalogSource, array
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import array_type_name, quote_name
 from exdbsql.schema.base.stored_names import bare_name, split_name
+from exdbsql.schema.catalogs.declarations import (
+    system_relations,
+    system_row_types,
+)
 from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.references import is_oid_text
 from exdbsql.schema.model.search_path import missing_schema, split_identifiers
 from exdbsql.schema.model.table import IndexDef, Table
@@ -57,8 +62,6 @@ class Lookups:
             if parts[-1] not in self._source.namespaces:
                 raise missing_schema(parts[-1])
             return self._source.namespaces[parts[-1]]
-        if parts[-1] in oids.CATALOGS and parts[:-1] in ((), ("pg_catalog",)):
-            return oids.CATALOGS[parts[-1]]
         if not self.relation(oid := self._source.oid_of.relation(self._names.relation(parts))):
             raise ProgrammingError(f'relation "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
         return oid
@@ -138,7 +141,7 @@ class Lookups:
             return {role.id: quote_name(name) for name, role in self._source.access.roles.items()}
         if kind == "regnamespace":
             return {oid: quote_name(name) for name, oid in self._source.namespaces.items()}
-        return {oid: name for name, oid in oids.CATALOGS.items()}
+        return {}
 
     @cached_property
     def _procedures(self) -> Procedures:
@@ -151,6 +154,8 @@ class Lookups:
     def relation(self, relation: int | str) -> str:
         """The stored name of the relation with an OID or a name. It is empty for an unknown OID."""
         oid = self.oid("regclass", relation) if isinstance(relation, str) else relation
+        if oid < FIRST_USER_OID and (system := system_relations().get(oid)) is not None:
+            return self._names.stored(system)
         return self._source.about(oid).relations.get(oid, "")
 
     def _index(self, relation: int | str) -> IndexDef | None:
@@ -278,10 +283,12 @@ class Lookups:
         """Whether the search path finds a relation."""
         if name := self.relation(oid):
             return self._names.is_visible(name)
-        return oid in oids.CATALOGS.values() or None
+        return None
 
     def pg_type_is_visible(self, oid: int) -> bool | None:
         """Whether the search path finds a type."""
+        if (system := system_row_types().get(oid)) is not None:
+            return self._names.is_visible(self._names.stored(system))
         source = self._source.about(oid)
         own = (self._names.is_visible(name) for name in source.types if oid in self._source.oid_of.user_types(name))
         relations = (*source.tables, *source.views)
@@ -317,8 +324,7 @@ class Lookups:
             return sizes.index_bytes(transaction, index.table, name)
         if name in self._source.dictionary.tables:
             return sizes.table_bytes(transaction, name)
-        oid = self.oid("regclass", relation) if isinstance(relation, str) else relation
-        return 0 if name or oid in oids.CATALOGS.values() else None
+        return 0 if name else None
 
     def pg_relation_size(self, transaction: Any, relation: int | str, fork: str = "main") -> int | None:
         """Like `pg_table_size`. A relation has only its main fork."""

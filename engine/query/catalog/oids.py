@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from exdbsql.schema.model import system_catalogs
+from exdbsql.schema.catalogs import declarations
 from exdbsql.schema.model.oids import derived_oid
 from exdbsql.schema.types.registry import TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.interval_fields import FIELDS
 
-CATALOGS: Final = system_catalogs.CATALOGS
+CATALOGS: Final = declarations.CATALOGS
 OWNER: Final = 10
 LANGUAGES: Final = {
     "internal": (12, "built-in functions"),

@@ -1,15 +1,18 @@
 """Reads a system relation, whole or by a key column.
 
-A lookup builds only the rows of the objects that its value can concern, and keeps those with that value. `KEYS` says
-which objects these are. Rows are built on first use and stay with the plan, which any DDL outdates.
+A lookup builds only the rows of the objects that its value can concern, and keeps those with that value. The
+declaration's `keys` and `_NARROWINGS` say which objects these are. Rows are built on first use and stay with their
+source. Any DDL outdates the plan, and with it the source of the user's objects.
 """
 
 import re
-from collections.abc import Callable, Iterable
-from typing import Any, Final
+from collections.abc import Callable
+from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.query.catalog.source import CatalogSource, SystemView
+from exdbsql.engine.query.catalog.row_functions import live_rows, session_rows, source_rows
+from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.catalogs.declarations import SystemRelation
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import CARDINALITY_VIOLATION
 from exdbsql.schema.values.array import Array
@@ -43,43 +46,56 @@ def _of_type_kind(source: CatalogSource, kind: str) -> CatalogSource:
     return source.only(source.dictionary.types) if kind in ("d", "e") else source
 
 
-def _keys(own: str, **others: _Narrowing) -> dict[str, _Narrowing]:
-    return {**dict.fromkeys(own.split(), CatalogSource.about), **others}
+def _of_constraint(source: CatalogSource, name: str) -> CatalogSource:
+    """The name that ``information_schema`` gives a NOT NULL contains the OID of its table."""
+    found = re.fullmatch(r"\d+_(\d{1,10})_\d+_not_null", name)
+    return source.only([*source.owners(name), *(source.owners(int(found[1])) if found else ())])
 
 
-KEYS: Final = {
-    "pg_class": _keys("oid relname reltype"),
-    "pg_attribute": _keys("attrelid"),
-    "pg_attrdef": _keys("oid adrelid"),
-    "pg_index": _keys("indexrelid indrelid"),
-    "pg_constraint": _keys("oid conrelid contypid conname", confrelid=_children, conindid=_children),
-    "pg_description": _keys("objoid"),
-    "pg_sequence": _keys("seqrelid"),
-    "pg_rewrite": _keys("oid ev_class"),
-    "pg_type": _keys("oid typname typrelid typarray", typtype=_of_type_kind),
-    "pg_enum": _keys("enumtypid"),
-    "pg_proc": _keys("oid proname"),
-    "pg_trigger": _keys("oid tgconstraint", tgrelid=_children),
-    "pg_depend": _keys("objid", refobjid=_dependents),
-    "pg_tables": _keys("tablename"),
-    "pg_views": _keys("viewname"),
-    "pg_matviews": _keys("matviewname"),
-    "pg_indexes": _keys("indexname tablename"),
-    "pg_sequences": _keys("sequencename"),
-    **dict.fromkeys(("pg_stat_user_indexes", "pg_stat_all_indexes"), _keys("indexrelid relid indexrelname relname")),
-    **dict.fromkeys(("pg_statio_user_tables", "pg_statio_all_tables"), _keys("relid relname")),
-    **dict.fromkeys(("tables", "columns", "views", "table_privileges", "role_table_grants"), _keys("table_name")),
-    **dict.fromkeys(("table_constraints", "key_column_usage"), _keys("table_name constraint_name")),
-    "constraint_column_usage": _keys("constraint_name", table_name=_children),
-    "referential_constraints": _keys("constraint_name", unique_constraint_name=_children),
-    "check_constraints": _keys("constraint_name"),
-    "sequences": _keys("sequence_name"),
-    "triggers": _keys("event_object_table trigger_name"),
+def _of_specific_name(source: CatalogSource, name: str) -> CatalogSource:
+    """The specific name of a routine ends with its OID."""
+    found = re.search(r"_(\d{1,10})$", name)
+    oid = int(found[1]) if found else None
+    return source.only([*source.owners(name), *source.owners(oid)], oid)
+
+
+_NARROWINGS: Final[dict[str, _Narrowing]] = {
+    "": CatalogSource.about,
+    "children": _children,
+    "constraint": _of_constraint,
+    "dependents": _dependents,
+    "specific": _of_specific_name,
+    "type_kind": _of_type_kind,
 }
-"""The key columns of the relations that grow with the schema, the most selective first."""
+"""By the word that follows a key column and a colon in a declaration."""
 
 _OPTIONAL: Final = ("reltype", "conrelid", "contypid", "confrelid", "conindid", "typrelid", "typarray", "tgconstraint")
 """In these key columns, the rows of any object can have 0."""
+
+
+def _all_relations(system: CatalogSource) -> CatalogSource:
+    """The system relations without the built-in types, which the user's source lists."""
+    return system.exactly(frozenset((*system.tables, *system.views)))
+
+
+class _Built(NamedTuple):
+    """The rows of a relation for one source, and the positions of the columns that have callable values."""
+
+    rows: _Rows
+    computed: list[int]
+
+
+def _built(source: CatalogSource, relation: SystemRelation) -> _Built:
+    rows, last = source_rows(relation, source), (relation.oid,)
+    computed = [at for at, values in enumerate(zip(*rows, strict=True)) if any(map(callable, values))]
+    return _Built([row + last for row in rows], computed)
+
+
+def _grouped(source: CatalogSource, relation: SystemRelation, column: int) -> dict[Any, _Rows]:
+    groups: dict[Any, _Rows] = {}
+    for row in yielding(source.once(_built, relation).rows):
+        groups.setdefault(row[column], []).append(row)
+    return groups
 
 
 class CatalogReader:
@@ -90,29 +106,37 @@ class CatalogReader:
         used: the positions of the columns that the statement reads. The binder adds them.
     """
 
-    def __init__(self, source: CatalogSource, name: str, view: SystemView, oid: int) -> None:
-        self._source, self._view, self._oid = source, view, oid
-        self._names = [column for column, _ in view.columns]
-        self._narrowings = {self._names.index(column): narrow for column, narrow in KEYS.get(name, {}).items()}
-        self._groups: dict[tuple[CatalogSource, int], dict[Any, _Rows]] = {}
-        self._computed: frozenset[int] = frozenset()
+    def __init__(self, source: CatalogSource, relation: SystemRelation) -> None:
+        self._source, self._relation = source, relation
+        self._names = [column.name for column in relation.attributes]
+        keys = (key.partition(":") for key in relation.keys.split())
+        self._narrowings = {self._names.index(column): _NARROWINGS[word] for column, _, word in keys}
         self.keys = list(self._narrowings)
         self.used: set[int] = set()
 
     def __call__(self, transaction: Any) -> _Rows:
         """All rows."""
-        return self._current(transaction, self._rows(self._source))
+        own, system = self._sources(transaction)
+        return self._rows(transaction, own) + self._rows(transaction, system and system.once(_all_relations))
+
+    def of_session(self, settings: Any) -> _Rows:
+        """All rows of a relation that the session computes."""
+        return [(*row, self._relation.oid) for row in session_rows(self._relation, settings)]
 
     def among(self, transaction: Any, column: int, *values: Any) -> _Rows:
         """The rows that have one of the values in a key column."""
-        narrow = self._narrowings[column]
+        narrow, (own, system) = self._narrowings[column], self._sources(transaction)
         found: _Rows = []
         for value in yielding(dict.fromkeys(values)):
-            if value is not None:
-                is_common = value == 0 and self._names[column] in _OPTIONAL
-                source = self._source if is_common else narrow(self._source, value)
-                found += self._grouped(source, column).get(value, ())
-        return self._current(transaction, found)
+            if value is None:
+                continue
+            is_common = value == 0 and self._names[column] in _OPTIONAL
+            found += self._rows(transaction, own if own is None or is_common else narrow(own, value), column, value)
+            if system is not None and (is_common or narrow is not CatalogSource.about):
+                found += self._rows(transaction, system.once(_all_relations), column, value)
+            elif system is not None and (owners := system.owners(value)):
+                found += self._rows(transaction, system.exactly(frozenset(owners)), column, value)
+        return found
 
     def in_array(self, transaction: Any, column: int, values: Array | None) -> _Rows:
         """Like `among`, for the elements of an array."""
@@ -131,7 +155,7 @@ class CatalogReader:
     def unequal(self, transaction: Any, column: int, value: Any) -> _Rows:
         """At least the rows that differ from a value. Only the constraints of domains have a ``contypid``."""
         if value == 0 and self._names[column] == "contypid":
-            return self._current(transaction, self._rows(_of_type_kind(self._source, "d")))
+            return self._rows(transaction, _of_type_kind(self._source, "d"))
         return self(transaction)
 
     def tentatively(self, transaction: Any, lookup: Callable[[], _Rows]) -> _Rows:
@@ -143,26 +167,30 @@ class CatalogReader:
                 raise
         return self(transaction)
 
-    def _rows(self, source: CatalogSource) -> _Rows:
-        """All rows of a source. They form one group, because their last column is the same."""
-        return self._grouped(source, -1).get(self._oid, [])
+    def _sources(self, transaction: Any) -> tuple[CatalogSource | None, CatalogSource | None]:
+        """The sources of the user's objects and of the system relations, if the relation lists them."""
+        relation, path = self._relation, self._source.names.path
+        own = self._source.read_by(transaction.given_values.current_user) if transaction else self._source
+        if relation.lists == "user":
+            return None if relation.empty else own, None
+        is_standard = relation.schema == "information_schema"
+        database = (path.database or path.default_database or transaction.database_name) if is_standard else ""
+        return own if relation.lists == "all" else None, own.system(database)
 
-    def _grouped(self, source: CatalogSource, column: int) -> dict[Any, _Rows]:
-        """The rows of a source by their value in a column. A callable value is left for `_current`."""
-        groups = self._groups.get((source, column))
-        if groups is None:
-            groups, rows = {}, source.once(self._view.rows)
-            for row in yielding(rows):
-                row = (*row, self._oid)
-                groups.setdefault(row[column], []).append(row)
-            self._computed |= {at for at, values in enumerate(zip(*rows, strict=True)) if any(map(callable, values))}
-            self._groups[source, column] = groups
-        return groups
-
-    def _current(self, transaction: Any, rows: Iterable[tuple[Any, ...]]) -> _Rows:
-        """The rows with the values that depend on the transaction."""
-        found = list(rows)
-        for at in self._computed:
+    def _rows(
+        self, transaction: Any, source: CatalogSource | None, column: int | None = None, value: Any = None
+    ) -> _Rows:
+        """The rows of a source, or those with a value in a column. The caller must not change the list."""
+        relation = self._relation
+        if source is None:
+            return []
+        if relation.live:
+            rows = live_rows(relation, source, transaction)
+            return [(*row, relation.oid) for row in rows if column is None or row[column] == value]
+        found, computed = source.once(_built, relation)
+        if column is not None:
+            found = source.once(_grouped, relation, column).get(value, [])
+        for at in computed:
             if at in self.used or self._names[at] not in _MEASURED:
                 found = [
                     (*row[:at], row[at](transaction), *row[at + 1 :]) if callable(row[at]) else row

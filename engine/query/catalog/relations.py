@@ -8,9 +8,10 @@ from exdbsql.engine.query.catalog import oids, roles, sizes
 from exdbsql.engine.query.catalog.definitions import called_name, column_expression, constraints, domain_constraints
 from exdbsql.engine.query.catalog.exclusions import exclusions, operator_oids
 from exdbsql.engine.query.catalog.index_methods import class_of_part
-from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.engine.query.catalog.types import type_row
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
+from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, Column, CommentKey, Identity, IndexDef, Table, UniqueKey
@@ -39,13 +40,20 @@ def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, colu
     )  # fmt: skip
 
 
-def _classes(source: CatalogSource) -> Rows:
+def _storage(table: str) -> dict[str, Any]:
+    """The columns that describe stored rows. A catalog has none."""
+    if (system := stored_system_relation(table)) is not None:
+        return row(relisshared=system.is_shared, relfilenode=0, relreplident="n")
+    return row(reltuples=partial(sizes.row_count, table, None), relpages=partial(sizes.page_count, table, None))
+
+
+def pg_class(source: CatalogSource) -> Rows:
     """A table has no ``reloptions``, because pg_dump would write parameters that PostgreSQL refuses."""
     for name, table in source.tables.items():
         key, indexes = ObjectKey("table", name), source.table_indexes[name]
         yield _class_row(source, key, name, "r" if table.query is None else "m", len(table.columns)) | row(
             relhasindex=bool(indexes), relchecks=len(table.checks), relispopulated=table.is_populated,
-            reltuples=partial(sizes.row_count, name, None), relpages=partial(sizes.page_count, name, None),
+            **_storage(name),
         )  # fmt: skip
         for index in indexes:
             yield _class_row(source, key, index.name, "i", len(index.columns) + len(index.include)) | row(
@@ -92,7 +100,8 @@ def _columns(source: CatalogSource, name: str) -> Iterable[Column]:
     return SEQUENCE_COLUMNS if name in source.sequences else source.columns(name)
 
 
-def _attributes(source: CatalogSource) -> Rows:
+def pg_attribute(source: CatalogSource) -> Rows:
+    """The rows of ``pg_attribute``."""
     for oid, name in source.relations.items():
         for number, column in enumerate(_columns(source, name), 1):
             t = type_row(source, source.oid_of.type(column.domain or column.type))
@@ -116,7 +125,8 @@ def defaults(source: CatalogSource) -> Iterator[tuple[int, int, int, str]]:
                 yield source.oid_of.member("default", name, column.name), source.oid_of.relation(name), number, text
 
 
-def _indexes(source: CatalogSource) -> Rows:
+def pg_index(source: CatalogSource) -> Rows:
+    """The rows of ``pg_index``."""
     for name, index in source.indexes.items():
         table = source.dictionary.tables[index.table]
         key = next((key for key in table.unique_keys if key.name == name), None)
@@ -153,7 +163,8 @@ def _constraint_row(source: CatalogSource, oid: int, owner: str, name: str) -> d
     )  # fmt: skip
 
 
-def _constraints(source: CatalogSource) -> Rows:
+def pg_constraint(source: CatalogSource) -> Rows:
+    """The rows of ``pg_constraint``."""
     for oid, domain, check in domain_constraints(source):
         own = row(
             contypid=source.oid_of.user_types(domain.name)[0], convalidated=check.is_valid, conbin=check.expression
@@ -236,18 +247,21 @@ def descriptions(source: CatalogSource) -> dict[tuple[int, str, int], str]:
     return found
 
 
-def _descriptions(source: CatalogSource) -> Rows:
+def pg_description(source: CatalogSource) -> Rows:
+    """The rows of ``pg_description``."""
     found = descriptions(source).items()
     return [(oid, oids.CATALOGS[of], number, text) for (oid, of, number), text in found if of != "pg_database"]
 
 
-def _shared_descriptions(source: CatalogSource) -> Rows:
+def pg_shdescription(source: CatalogSource) -> Rows:
+    """The rows of ``pg_shdescription``."""
     return [
         (oid, oids.CATALOGS[of], text) for (oid, of, _), text in descriptions(source).items() if of == "pg_database"
     ]
 
 
-def _sequences(source: CatalogSource) -> Rows:
+def pg_sequence(source: CatalogSource) -> Rows:
+    """The rows of ``pg_sequence``."""
     for name, s in source.sequences.items():
         yield (
             source.oid_of.relation(name),
@@ -261,7 +275,8 @@ def _sequences(source: CatalogSource) -> Rows:
         )
 
 
-def _namespaces(source: CatalogSource) -> Rows:
+def pg_namespace(source: CatalogSource) -> Rows:
+    """The rows of ``pg_namespace``."""
     for name, oid in source.namespaces.items():
         key = ObjectKey("schema", source.names.schemas.get(name, name))
         yield (
@@ -272,7 +287,8 @@ def _namespaces(source: CatalogSource) -> Rows:
         )
 
 
-def _databases(source: CatalogSource) -> Rows:
+def pg_database(source: CatalogSource) -> Rows:
+    """The rows of ``pg_database``."""
     for name in sorted({"", *source.dictionary.databases}):
         key = ObjectKey("database", name)
         yield row(
@@ -282,56 +298,12 @@ def _databases(source: CatalogSource) -> Rows:
         )  # fmt: skip
 
 
-def _rules(source: CatalogSource) -> Rows:
+def pg_rewrite(source: CatalogSource) -> Rows:
+    """The rows of ``pg_rewrite``."""
     for name in source.queries:
         yield source.oid_of.rule(name), "_RETURN", source.oid_of.relation(name), "1", "O", True, "<>", None
 
 
-RELATIONS: Final = {
-    "pg_class": SystemView(
-        "oid:o relname:n relnamespace:o reltype:o reloftype:o relowner:o relam:o relfilenode:o reltablespace:o "
-        "relpages:i reltuples:f relallvisible:i reltoastrelid:o relhasindex:b relisshared:b relpersistence:c "
-        "relkind:c relnatts:s relchecks:s relhasrules:b relhastriggers:b relhassubclass:b relrowsecurity:b "
-        "relforcerowsecurity:b relispopulated:b relreplident:c relispartition:b relrewrite:o relfrozenxid:o "
-        "relminmxid:o relacl:T reloptions:T relpartbound",
-        _classes,
-    ),
-    "pg_attribute": SystemView(
-        "attrelid:o attname:n atttypid:o attstattarget:i attlen:s attnum:s attndims:i attcacheoff:i atttypmod:i "
-        "attbyval:b attalign:c attstorage:c attcompression:c attnotnull:b atthasdef:b atthasmissing:b attidentity:c "
-        "attgenerated:c attisdropped:b attislocal:b attinhcount:i attcollation:o attacl:T attoptions:T "
-        "attfdwoptions:T attmissingval:T",
-        _attributes,
-    ),
-    "pg_attrdef": SystemView("oid:o adrelid:o adnum:s adbin", defaults),
-    "pg_index": SystemView(
-        "indexrelid:o indrelid:o indnatts:s indnkeyatts:s indisunique:b indnullsnotdistinct:b indisprimary:b "
-        "indisexclusion:b indimmediate:b indisclustered:b indisvalid:b indcheckxmin:b indisready:b indislive:b "
-        "indisreplident:b indkey:v indcollation:V indclass:V indoption:v indexprs indpred",
-        _indexes,
-    ),
-    "pg_constraint": SystemView(
-        "oid:o conname:n connamespace:o contype:c condeferrable:b condeferred:b convalidated:b conrelid:o contypid:o "
-        "conindid:o conparentid:o confrelid:o confupdtype:c confdeltype:c confmatchtype:c conislocal:b coninhcount:i "
-        "connoinherit:b conkey:S confkey:S conpfeqop:O conppeqop:O conffeqop:O confdelsetcols:S conexclop:O conbin",
-        _constraints,
-    ),
-    "pg_description": SystemView("objoid:o classoid:o objsubid:i description", _descriptions),
-    "pg_shdescription": SystemView("objoid:o classoid:o description", _shared_descriptions),
-    "pg_sequence": SystemView(
-        "seqrelid:o seqtypid:o seqstart:l seqincrement:l seqmax:l seqmin:l seqcache:l seqcycle:b", _sequences
-    ),
-    "pg_namespace": SystemView("oid:o nspname:n nspowner:o nspacl:T", _namespaces),
-    "pg_database": SystemView(
-        "oid:o datname:n datdba:o encoding:i datlocprovider:c datistemplate:b datallowconn:b datconnlimit:i "
-        "datfrozenxid:o datminmxid:o dattablespace:o datcollate datctype daticulocale datcollversion datacl:T",
-        _databases,
-    ),
-    "pg_rewrite": SystemView(
-        "oid:o rulename:n ev_class:o ev_type:c ev_enabled:c is_instead:b ev_qual ev_action", _rules
-    ),
-    "pg_tablespace": SystemView(
-        "oid:o spcname:n spcowner:o spcacl:T spcoptions:T",
-        lambda _: [(oids.TABLESPACE, "pg_default", oids.OWNER, None, None)],
-    ),
-}
+def pg_tablespace(source: CatalogSource) -> Rows:
+    """The rows of ``pg_tablespace``."""
+    return [(oids.TABLESPACE, "pg_default", oids.OWNER, None, None)]

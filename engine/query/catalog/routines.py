@@ -7,7 +7,7 @@ from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.index_methods import ordered_types
 from exdbsql.engine.query.catalog.oids import LANGUAGES, OWNER
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
-from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.engine.query.functions.described import COMPARISONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
 from exdbsql.schema.model.access import language_key
@@ -32,7 +32,8 @@ def _operator_oids(source: CatalogSource) -> dict[tuple[str, ...], int]:
     return {(one.name, *one.args): oid for _, oid, one in _signatures(source, RoutineKind.OPERATOR)}
 
 
-def _procedures(source: CatalogSource) -> Rows:
+def pg_proc(source: CatalogSource) -> Rows:
+    """The rows of ``pg_proc``."""
     procedures = Procedures(source)
     for one in procedures.by_oid.values():
         routine, inputs = one.routine, procedures.input_oids(one)
@@ -65,7 +66,8 @@ def _element_oid(source: CatalogSource, one: Procedure, variadic: int) -> int:
     return source.oid_of.type(t.element) if t.element else built_in_type_oid(_ELEMENTS.get(t.name, t.name))
 
 
-def _aggregates(source: CatalogSource) -> Rows:
+def pg_aggregate(source: CatalogSource) -> Rows:
+    """The rows of ``pg_aggregate``."""
     common = row(aggkind="n", aggfinalmodify="r", aggmfinalmodify="r")
     for _, oid, one in _signatures(source, RoutineKind.AGGREGATE):
         yield common | row(
@@ -83,7 +85,8 @@ def _aggregates(source: CatalogSource) -> Rows:
             )  # fmt: skip
 
 
-def _operators(source: CatalogSource) -> Rows:
+def pg_operator(source: CatalogSource) -> Rows:
+    """The rows of ``pg_operator``."""
     known = _operator_oids(source)
     for schema, oid, one in _signatures(source, RoutineKind.OPERATOR):
         *left, right = map(built_in_type_oid, one.args)
@@ -96,7 +99,8 @@ def _operators(source: CatalogSource) -> Rows:
         )  # fmt: skip
 
 
-def _index_operators(source: CatalogSource) -> Rows:
+def pg_amop(source: CatalogSource) -> Rows:
+    """The rows of ``pg_amop``."""
     known, ordered = _operator_oids(source), ordered_types(source)
     served = [(t, n, known.get((name, t.name, t.name))) for t in ordered for n, name in enumerate(_STRATEGIES, 1)]
     for oid, (t, strategy, operator) in enumerate(served, _FIRST_OID):
@@ -104,49 +108,18 @@ def _index_operators(source: CatalogSource) -> Rows:
             yield oid, oids.operator_class_oid(t), t.oid, t.oid, strategy, "s", operator, oids.BTREE, 0
 
 
-def _casts(source: CatalogSource) -> Rows:
+def pg_cast(source: CatalogSource) -> Rows:
+    """The rows of ``pg_cast``."""
     for oid, cast in (one for _, entries in source.entries for one in entries.numbered_casts):
         is_relabeling = cast.template == "{0}" and not cast.source.is_numeric and cast.source.name != "name"
         types = source.oid_of.type(cast.source), source.oid_of.type(cast.target)
         yield oid, *types, 0, cast.context.value, "b" if is_relabeling else "f"
 
 
-def _languages(source: CatalogSource) -> Rows:
+def pg_language(source: CatalogSource) -> Rows:
+    """The rows of ``pg_language``."""
     functions = {one.name: oid for oid, one in REGISTRY.signatures.items()}
     for name, (oid, _) in LANGUAGES.items():
         handlers = (functions.get(f"{name}_{role}", 0) for role in ("call_handler", "inline_handler", "validator"))
         acl = roles.acl_items(source.access, language_key(source.names.path.database, name))
         yield oid, name, OWNER, name == "plpgsql", name.endswith("sql"), *handlers, acl
-
-
-RELATIONS: Final = {
-    "pg_proc": SystemView(
-        "oid:o proname:n pronamespace:o proowner:o prolang:o procost:f prorows:f provariadic:o prosupport:p prokind:c "
-        "prosecdef:b proleakproof:b proisstrict:b proretset:b provolatile:c proparallel:c pronargs:s "
-        "pronargdefaults:s prorettype:o proargtypes:V proallargtypes:O proargmodes:T proargnames:T proargdefaults "
-        "protrftypes:O prosrc probin prosqlbody proconfig:T proacl:T",
-        _procedures,
-    ),
-    "pg_aggregate": SystemView(
-        "aggfnoid:o aggkind:c aggnumdirectargs:s aggtransfn:p aggfinalfn:p aggcombinefn:p aggserialfn:p "
-        "aggdeserialfn:p aggmtransfn:p aggminvtransfn:p aggmfinalfn:p aggfinalextra:b aggmfinalextra:b "
-        "aggfinalmodify:c aggmfinalmodify:c aggsortop:o aggtranstype:o aggtransspace:i aggmtranstype:o "
-        "aggmtransspace:i agginitval aggminitval",
-        _aggregates,
-    ),
-    "pg_operator": SystemView(
-        "oid:o oprname:n oprnamespace:o oprowner:o oprkind:c oprcanmerge:b oprcanhash:b oprleft:o oprright:o "
-        "oprresult:o oprcom:o oprnegate:o oprcode:p oprrest:p oprjoin:p",
-        _operators,
-    ),
-    "pg_amop": SystemView(
-        "oid:o amopfamily:o amoplefttype:o amoprighttype:o amopstrategy:s amoppurpose:c amopopr:o amopmethod:o "
-        "amopsortfamily:o",
-        _index_operators,
-    ),
-    "pg_cast": SystemView("oid:o castsource:o casttarget:o castfunc:o castcontext:c castmethod:c", _casts),
-    "pg_language": SystemView(
-        "oid:o lanname:n lanowner:o lanispl:b lanpltrusted:b lanplcallfoid:o laninline:o lanvalidator:o lanacl:T",
-        _languages,
-    ),
-}

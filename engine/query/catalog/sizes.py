@@ -30,6 +30,12 @@ def _stores(transaction: Any, name: str) -> tuple[TableStore, TableStore] | None
     return None if store is None else (store, store)
 
 
+def committed_store(transaction: Any, table: str) -> TableStore | None:
+    """The store that has a table's committed rows, unless another transaction has dropped it."""
+    stores = _stores(transaction, table)
+    return None if stores is None else stores[0]
+
+
 def row_count(table: str, index: IndexDef | None, transaction: Any) -> float:
     """``reltuples``: the newest committed rows and the transaction's writes. Many writes are sampled."""
     if (stores := _stores(transaction, table)) is None:

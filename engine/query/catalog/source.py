@@ -1,39 +1,25 @@
-"""`CatalogSource`, from which the system relations are computed, and the notation of their columns."""
+"""`CatalogSource`, from which the system relations are computed."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Mapping
-from functools import cache, cached_property
-from typing import Any, Final, NamedTuple, TypeVar
+from collections.abc import Callable, Hashable, Iterable, Mapping
+from functools import cached_property
+from typing import Any, Final, TypeVar
 
 from exdbsql.engine.query.catalog.directory import Trait, directory_of
 from exdbsql.engine.query.functions.registry import REGISTRY, Entries, folder_of
 from exdbsql.schema.base.manifests import Manifest, manifests
-from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, is_temporary_name, split_name
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.triggers import Trigger
-from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, OIDVECTOR
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.pseudo_types import parse_routine_type
 from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import (
-    BIGINT,
-    BOOLEAN,
-    BYTEA,
-    INTEGER,
-    NAME,
-    OID,
-    REAL,
-    REGPROC,
-    SMALLINT,
-    TEXT,
-    TIMESTAMPTZ,
     SqlType,
-    array_of,
 )
 from exdbsql.schema.values.array import Array
 
@@ -41,13 +27,7 @@ _T = TypeVar("_T")
 Row = tuple[Any, ...] | dict[str, Any]
 """All values in order, or some by name. A callable value is applied to the transaction at run time."""
 Rows = Iterable[Row]
-_KINDS: Final = {
-    "": TEXT, "n": NAME, "c": CHAR, "o": OID, "p": REGPROC, "l": BIGINT, "i": INTEGER, "s": SMALLINT, "b": BOOLEAN,
-    "f": REAL, "t": TIMESTAMPTZ, "S": array_of(SMALLINT), "O": array_of(OID), "T": array_of(TEXT), "N": array_of(NAME),
-    "v": INT2VECTOR, "V": OIDVECTOR, "F": array_of(REAL), "y": BYTEA,
-}  # fmt: skip
 _FEW_PARTS: Final = 100
-_OMITTED: Final = {BOOLEAN: False, REGPROC: "-"}
 
 
 class CatalogSource(ABC):
@@ -55,6 +35,7 @@ class CatalogSource(ABC):
 
     Attributes:
         whole: the source of all objects.
+        role: the role that reads the rows.
         scope: the stored names of the objects that it lists, or None for all.
         key: with a scope, the OID or name of the built-in types and routines that it lists.
     """
@@ -65,6 +46,7 @@ class CatalogSource(ABC):
         self.access = names.dictionary.access
         self.oid_of = names.dictionary.oid_of
         self.whole = self
+        self.role = names.path.user
         self.scope: frozenset[str] | None = None
         self.key: object = None
         self._routine_types: dict[str, SqlType] = {}
@@ -87,20 +69,34 @@ class CatalogSource(ABC):
     def only(self, names: Iterable[str], key: object = None) -> "CatalogSource":
         """A source that lists at least these objects. After many of them, the whole source is cheaper."""
         whole, scope = self.whole, frozenset(names)
+        if (scope, key) not in whole._parts and len(whole._parts) > _FEW_PARTS + len(self.dictionary.tables) // 4:
+            return whole
+        return self.exactly(scope, key)
+
+    def exactly(self, scope: frozenset[str], key: object = None) -> "CatalogSource":
+        """The source with this `scope` and `key`."""
+        whole = self.whole
         part = whole._parts.get((scope, key))
         if part is None:
-            if len(whole._parts) > _FEW_PARTS + len(self.dictionary.tables) // 4:
-                return whole
             part = type(self)(self.names)
-            part.whole, part.scope, part.key = whole, scope, key
+            part.whole, part.scope, part.key, part.role = whole, scope, key, whole.role
             whole._parts[scope, key] = part
         return part
 
-    def once(self, compute: Callable[["CatalogSource"], _T]) -> _T:
-        """The result of a function of this source, which is computed only once."""
-        if compute not in self._results:
-            self._results[compute] = compute(self)
-        result: _T = self._results[compute]
+    def read_by(self, role: str) -> "CatalogSource":
+        """The whole source for the current role, which can differ from the one that planned the statement."""
+        return self if role == self.role else self.once(CatalogSource._with_role, role)
+
+    def _with_role(self, role: str) -> "CatalogSource":
+        made = type(self)(self.names)
+        made.role = role
+        return made
+
+    def once(self, compute: Callable[..., _T], *arguments: Hashable) -> _T:
+        """The result of a function of this source and of further arguments, which is computed only once."""
+        if (call := (compute, arguments)) not in self._results:
+            self._results[call] = compute(self, *arguments)
+        result: _T = self._results[call]
         return result
 
     def listed(self, objects: Mapping[str, _T]) -> dict[str, _T]:
@@ -137,6 +133,10 @@ class CatalogSource(ABC):
     def composites(self) -> dict[str, Composite]:
         """The composite types."""
         return {name: t for name, t in self.types.items() if isinstance(t, Composite)}
+
+    @abstractmethod
+    def system(self, database: str = "") -> "CatalogSource":
+        """The source of the system relations themselves. Only ``information_schema`` needs the database's name."""
 
     @abstractmethod
     def view_columns(self, name: str) -> tuple[Column, ...]:
@@ -294,36 +294,14 @@ class CatalogSource(ABC):
         """A database's name as the value of a row."""
         return stored or self.names.path.default_database or (lambda transaction: transaction.database_name)
 
+    @cached_property
+    def database(self) -> object:
+        """The `database_name` of the current database."""
+        return self.database_name(self.names.path.database)
+
     def full_name(self, stored: str, member: str | None = None) -> tuple[object, str, str]:
         """The database, schema and name of an object, or of its constraint `member`."""
-        return self.database_name(self.names.path.database), self.schema(stored), bare_name(member or stored)
-
-
-class SystemView(NamedTuple):
-    """A system relation. `layout` lists its columns as ``name:kind``, where the default kind is text."""
-
-    layout: str
-    make: Callable[[CatalogSource], Rows] = lambda source: ()
-
-    @property
-    def columns(self) -> tuple[tuple[str, SqlType], ...]:
-        """The names and types."""
-        return _columns(self.layout)
-
-    def rows(self, source: CatalogSource) -> list[tuple[Any, ...]]:
-        """The rows. An omitted value is 0, false, no function or NULL, by its type."""
-        defaults, rows = _defaults(self.layout), yielding(self.make(source))
-        return [tuple((defaults | row).values()) if isinstance(row, dict) else row for row in rows]
-
-
-@cache
-def _defaults(layout: str) -> dict[str, Any]:
-    return {name: 0 if t.is_integer else _OMITTED.get(t) for name, t in _columns(layout)}
-
-
-@cache
-def _columns(layout: str) -> tuple[tuple[str, SqlType], ...]:
-    return tuple((name, _KINDS[kind]) for name, _, kind in (word.partition(":") for word in layout.split()))
+        return self.database, self.schema(stored), bare_name(member or stored)
 
 
 def row(**values: Any) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
-from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_text
 from exdbsql.schema.model.table import ForeignKey, ReferentialAction, Table
 from exdbsql.schema.model.triggers import Event, Trigger
@@ -108,7 +108,8 @@ def column_numbers(source: CatalogSource, trigger: Trigger) -> list[int]:
     return [source.dictionary.tables[trigger.relation].column_index(name) + 1 for name in trigger.columns]
 
 
-def _triggers(source: CatalogSource) -> Rows:
+def pg_trigger(source: CatalogSource) -> Rows:
+    """The rows of ``pg_trigger``."""
     for oid, one, function, constraint, key, other in all_triggers(source, Procedures(source)):
         index = key and source.referenced_index(key)
         yield row(
@@ -120,13 +121,3 @@ def _triggers(source: CatalogSource) -> Rows:
             tgattr=array(column_numbers(source, one)), tgargs="".join(f"{text}\0" for text in one.arguments).encode(),
             tgqual=one.condition, tgoldtable=one.old_table, tgnewtable=one.new_table,
         )  # fmt: skip
-
-
-RELATIONS: Final = {
-    "pg_trigger": SystemView(
-        "oid:o tgrelid:o tgparentid:o tgname:n tgfoid:o tgtype:s tgenabled:c tgisinternal:b tgconstrrelid:o "
-        "tgconstrindid:o tgconstraint:o tgdeferrable:b tginitdeferred:b tgnargs:s tgattr:v tgargs:y tgqual "
-        "tgoldtable:n tgnewtable:n",
-        _triggers,
-    )
-}

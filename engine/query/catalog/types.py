@@ -7,10 +7,11 @@ from typing import Any, Final
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.definitions import column_expression
 from exdbsql.engine.query.catalog.directory import Trait
-from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, row
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
 from exdbsql.schema.base.identifiers import array_type_name
 from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.catalogs.declarations import system_row_types
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.table import Column
@@ -81,7 +82,11 @@ def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
 
 def type_row(source: CatalogSource, oid: int) -> dict[str, Any]:
     """One row of pg_type."""
-    return source.about(oid).once(_rows_by_oid)[oid]
+    return _source_of(source, oid).once(_rows_by_oid)[oid]
+
+
+def _source_of(source: CatalogSource, oid: int) -> CatalogSource:
+    return (source.system() if oid in system_row_types() else source).about(oid)
 
 
 def _rows_by_oid(source: CatalogSource) -> dict[int, dict[str, Any]]:
@@ -94,6 +99,8 @@ def _shown(source: CatalogSource, t: TypeDefinition, folder: Manifest | None) ->
 
 def type_name(source: CatalogSource, oid: int) -> str | None:
     """The SQL name of a type."""
+    if (relation := system_row_types().get(oid)) is not None:
+        return source.names.shown(source.names.stored(relation)) + "[]" * (oid == relation.oids[2])
     return source.about(oid).once(_type_names).get(oid)
 
 
@@ -130,7 +137,8 @@ def format_type(source: CatalogSource, oid: int | None, modifier: int | None) ->
     return shown + name[len(base) :]
 
 
-def _ranges(source: CatalogSource) -> Rows:
+def pg_range(source: CatalogSource) -> Rows:
+    """The rows of ``pg_range``."""
     containing = {t.subtype: t for t in source.registered_types}
     for t in source.registered_types:
         if t.subtype is not None and t.name in containing:
@@ -138,13 +146,15 @@ def _ranges(source: CatalogSource) -> Rows:
             yield t.oid, bound.oid, containing[t.name].oid, 0, oids.operator_class_oid(bound), "-", "-"
 
 
-def _labels(source: CatalogSource) -> Rows:
+def pg_enum(source: CatalogSource) -> Rows:
+    """The rows of ``pg_enum``."""
     for name, t in source.types.items():
         for place, label in enumerate(t.labels or (), 1):
             yield source.oid_of.member("label", name, label), source.oid_of.user_types(name)[0], float(place), label
 
 
-def _collations(source: CatalogSource) -> Rows:
+def pg_collation(source: CatalogSource) -> Rows:
+    """The rows of ``pg_collation``."""
     yield 100, "default", 11, oids.OWNER, "d", True, -1, None, None, None, None
     tables = source.about(Trait.COLLATED).tables
     used = {column.collation for table in tables.values() for column in table.columns if column.collation}
@@ -152,23 +162,3 @@ def _collations(source: CatalogSource) -> Rows:
         is_icu = name.endswith("-x-icu")
         locales = (None, None, name.removesuffix("-x-icu")) if is_icu else (name, name, None)
         yield oids.collation_oid(name), name, 11, oids.OWNER, "i" if is_icu else "c", True, -1, *locales, None
-
-
-RELATIONS: Final = {
-    "pg_type": SystemView(
-        "oid:o typname:n typnamespace:o typowner:o typlen:s typbyval:b typtype:c typcategory:c typispreferred:b "
-        "typisdefined:b typdelim:c typrelid:o typsubscript:p typelem:o typarray:o typinput:p typoutput:p typreceive:p "
-        "typsend:p typmodin:p typmodout:p typanalyze:p typalign:c typstorage:c typnotnull:b typbasetype:o typtypmod:i "
-        "typndims:i typcollation:o typdefaultbin typdefault typacl:T",
-        type_rows,
-    ),
-    "pg_enum": SystemView("oid:o enumtypid:o enumsortorder:f enumlabel:n", _labels),
-    "pg_range": SystemView(
-        "rngtypid:o rngsubtype:o rngmultitypid:o rngcollation:o rngsubopc:o rngcanonical:p rngsubdiff:p", _ranges
-    ),
-    "pg_collation": SystemView(
-        "oid:o collname:n collnamespace:o collowner:o collprovider:c collisdeterministic:b collencoding:i collcollate "
-        "collctype colliculocale collversion",
-        _collations,
-    ),
-}

@@ -37,7 +37,7 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "pg_table_is_visible": (((OID,),), BOOLEAN),
     "pg_type_is_visible": (((OID,),), BOOLEAN),
     "pg_my_temp_schema": (((),), OID),
-    "acldefault": (((TEXT, OID),), array_of(TEXT)),
+    "acldefault": (((TEXT, OID),), array_of(SqlType("aclitem"))),
     "pg_relation_size": ((*_RELATION, (TEXT, TEXT), (OID, TEXT)), BIGINT),
     **{f"pg_{of}_size": (_RELATION, BIGINT) for of in ("table", "total_relation", "database")},
     **{

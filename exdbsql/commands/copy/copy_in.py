@@ -83,6 +83,11 @@ class CopyIn:
         session.copying = self
 
     @property
+    def statement(self) -> Copy:
+        """The parsed statement."""
+        return self._copy
+
+    @property
     def width(self) -> int:
         """The number of input columns."""
         return len(self._columns)

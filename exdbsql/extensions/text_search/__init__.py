@@ -32,6 +32,5 @@ MANIFEST: Final = Manifest(
     operators=("@@", "@@@", "||", "&&", "!!", "<->", "@>", "<@"),
     operator_classes=("tsvector_ops", "tsquery_ops"),
     trigger_functions=("tsvector_update_trigger", "tsvector_update_trigger_column"),
-    relations=("pg_ts_config", "pg_ts_config_map", "pg_ts_dict", "pg_ts_parser", "pg_ts_template"),
     settings=(DEFAULT_CONFIGURATION,),
 )

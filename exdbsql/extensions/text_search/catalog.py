@@ -4,7 +4,7 @@ from typing import Final
 
 from exdbsql.engine.query.catalog.extensions import search_dictionaries
 from exdbsql.engine.query.catalog.oids import OWNER
-from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.extensions.text_search.configurations import CONFIGURATIONS, DICTIONARIES, stop_words
 from exdbsql.extensions.text_search.inspection import PARSER_OID
 from exdbsql.schema.model.oids import NAMESPACES
@@ -14,7 +14,8 @@ _SIMPLE: Final = 3727
 _SNOWBALL: Final = 13150
 
 
-def _dictionaries(source: CatalogSource) -> Rows:
+def pg_ts_dict(source: CatalogSource) -> Rows:
+    """The rows of ``pg_ts_dict``."""
     for one in DICTIONARIES:
         options = one.language and f"language = '{one.language}'"
         if one.language and stop_words(one.language):
@@ -24,41 +25,26 @@ def _dictionaries(source: CatalogSource) -> Rows:
         yield oid, name, source.namespace_oid(source.folders[folder]), OWNER, oid, f"rules = '{name}'"
 
 
-def _templates(source: CatalogSource) -> Rows:
+def pg_ts_template(source: CatalogSource) -> Rows:
+    """The rows of ``pg_ts_template``."""
     for oid, name in ((_SIMPLE, "simple"), (_SNOWBALL, "snowball")):
         yield oid, name, _SCHEMA, f"d{name}_init", f"d{name}_lexize"
     for oid, name, folder in search_dictionaries(source):
         yield oid, name, source.namespace_oid(source.folders[folder]), f"{name}_init", f"{name}_lexize"
 
 
-def _mappings(source: CatalogSource) -> Rows:
+def pg_ts_config_map(source: CatalogSource) -> Rows:
+    """The rows of ``pg_ts_config_map``."""
     for one in CONFIGURATIONS:
         yield from ((one.oid, kind.value, 1, dictionary.oid) for kind, dictionary in one.dictionaries.items())
 
 
-RELATIONS: Final = {
-    "pg_ts_config": SystemView(
-        "oid:o cfgname:n cfgnamespace:o cfgowner:o cfgparser:o",
-        lambda source: [(one.oid, one.name, _SCHEMA, OWNER, PARSER_OID) for one in CONFIGURATIONS],
-    ),
-    "pg_ts_config_map": SystemView("mapcfg:o maptokentype:i mapseqno:i mapdict:o", _mappings),
-    "pg_ts_dict": SystemView(
-        "oid:o dictname:n dictnamespace:o dictowner:o dicttemplate:o dictinitoption", _dictionaries
-    ),
-    "pg_ts_parser": SystemView(
-        "oid:o prsname:n prsnamespace:o prsstart:p prstoken:p prsend:p prsheadline:p prslextype:p",
-        lambda source: [
-            (
-                PARSER_OID,
-                "default",
-                _SCHEMA,
-                "prsd_start",
-                "prsd_nexttoken",
-                "prsd_end",
-                "prsd_headline",
-                "prsd_lextype",
-            )
-        ],
-    ),
-    "pg_ts_template": SystemView("oid:o tmplname:n tmplnamespace:o tmplinit:p tmpllexize:p", _templates),
-}
+def pg_ts_config(source: CatalogSource) -> Rows:
+    """The rows of ``pg_ts_config``."""
+    return [(one.oid, one.name, _SCHEMA, OWNER, PARSER_OID) for one in CONFIGURATIONS]
+
+
+def pg_ts_parser(source: CatalogSource) -> Rows:
+    """The rows of ``pg_ts_parser``."""
+    steps = ("start", "nexttoken", "end", "headline", "lextype")
+    return [(PARSER_OID, "default", _SCHEMA, *(f"prsd_{step}" for step in steps))]

@@ -11,8 +11,11 @@ from exdbsql.monitoring.query_text import HIDDEN, normalize, without_secrets
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.preemption import blocking, give_way
 from exdbsql.schema.errors import DataError, Error, OperationalError
+from exdbsql.schema.model.search_path import Names
 from exdbsql.session.session import Session, SessionRegistry
+from exdbsql.session.system.client_views import ClientViews
 from exdbsql.session.system.lock_status import blocking_pids, lock_status, lock_type
+from exdbsql.session.system.node_views import NodeViews
 from exdbsql.session.system.segment_functions import SegmentFunctions
 from exdbsql.session.system.statement_views import StatementViews
 from exdbsql.session.system.statistics_views import StatisticsViews
@@ -34,6 +37,21 @@ class Activity:
         self.statement_views = StatementViews(session)
         self.snapshots = session.snapshots
         self.segments = SegmentFunctions(session, database)
+
+    @property
+    def node_views(self) -> NodeViews:
+        """The views about the node and its replication."""
+        return NodeViews(self._database)
+
+    @property
+    def client_views(self) -> ClientViews:
+        """The views about connections and running work."""
+        return ClientViews(self._session, self._database)
+
+    @property
+    def names(self) -> Names:
+        """The session's dictionary and search path."""
+        return self._session.names
 
     def backend_pid(self) -> int:
         """``pg_backend_pid``."""

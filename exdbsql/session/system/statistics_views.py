@@ -4,15 +4,29 @@ import json
 from collections.abc import Iterator
 from dataclasses import asdict
 from datetime import UTC, datetime
+from typing import Final
 
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
-from exdbsql.schema.base.stored_names import split_name
-from exdbsql.schema.model.access import ObjectKey
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.conflict_view import conflict_rows
 
 Rows = Iterator[dict[str, object]]
+_NO_BLOCKS: Final[dict[str, object]] = dict.fromkeys(
+    (
+        *(
+            f"{kind}_blks_{use}"
+            for kind in ("shared", "local", "temp")
+            for use in ("hit", "read", "dirtied", "written")
+        ),
+        *(f"{kind}_{use}_time" for kind in ("blk", "temp_blk") for use in ("read", "write")),
+        *("blks_read", "blks_hit", "temp_files", "temp_bytes"),
+    ),
+    0,
+)
+"""PostgreSQL's buffers and temporary files do not exist."""
+_NO_PLANS: Final = dict.fromkeys(("plans", *(f"{of}_plan_time" for of in ("total", "min", "max", "mean", "stddev"))), 0)
+"""Planning is not tracked, which is also PostgreSQL's default."""
 
 
 class StatisticsViews:
@@ -59,6 +73,8 @@ class StatisticsViews:
             if usage.timed:
                 is_visible = may_read_statements(access, self._user, key.role_id)
                 yield usage.columns() | {
+                    **_NO_BLOCKS,
+                    **_NO_PLANS,
                     "userid": key.role_id,
                     "dbid": self._database.engine.dictionary.oid_of.database(key.database),
                     "toplevel": True,
@@ -91,6 +107,7 @@ class StatisticsViews:
         for name in sorted({"", *self._database.engine.dictionary.databases}):
             counters = self._statistics.counters_of(name)
             yield {
+                **_NO_BLOCKS,
                 "datid": self._database.engine.dictionary.oid_of.database(name),
                 "datname": name or self._database.name,
                 "numbackends": len(self._database.sessions_in(name)),
@@ -101,18 +118,11 @@ class StatisticsViews:
                 "stats_reset": self.start_time(),
             }
 
-    def tables(self) -> Rows:
-        """``pg_stat_user_tables``. As in SHOW TABLES, the figures need SELECT."""
-        engine = self._database.engine
-        for store in list(engine.tables.values()):
-            database, schema, name = split_name(store.name)
-            if database == self._session.path.database:
-                row: dict[str, object] = {
-                    "relid": self._database.engine.dictionary.oid_of.relation(store.name),
-                    "schemaname": schema,
-                    "relname": name,
-                }
-                if engine.dictionary.access.allows(self._user, ObjectKey("table", store.name), "SELECT"):
-                    conflicts = self._statistics.conflicts.get(store.definition.id, 0)
-                    row |= {"n_live_tup": store.count(), "n_dead_tup": store.version_count(), "conflicts": conflicts}
-                yield row
+    def recovery_conflicts(self) -> Rows:
+        """``pg_stat_database_conflicts``. Applying the log cancels no query."""
+        causes = ("tablespace", "lock", "snapshot", "bufferpin", "deadlock")
+        return (one | {f"confl_{cause}": 0 for cause in causes} for one in self.databases())
+
+    def conflicts_of(self, table_id: int) -> int:
+        """The number of conflicts on a table that the node's sessions lost."""
+        return self._statistics.conflicts.get(table_id, 0)

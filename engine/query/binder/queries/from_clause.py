@@ -13,8 +13,6 @@ from exdbsql.engine.query.binder.routines.variables import transition_table
 from exdbsql.engine.query.binder.row_types import type_of_view
 from exdbsql.engine.query.binder.system.system_columns import needs_row_ids, scan_of
 from exdbsql.engine.query.binder.system.system_relations import system_relation
-from exdbsql.engine.query.catalog.oids import CATALOGS
-from exdbsql.engine.query.functions.session_functions import FUNCTION_VIEWS
 from exdbsql.engine.query.ir.plan import (
     Derived,
     Join,
@@ -28,7 +26,6 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of, renamed, schemas_of, table_source
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.table import View
 from exdbsql.schema.syntax import nodes as syntax
@@ -92,7 +89,7 @@ class FromBinder:
             return cte.scan(rel, alias)
         if (transition := transition_table(self, node, alias, rel)) is not None:
             return transition
-        system = self.function_view(node, alias, rel) or system_relation(self, node, alias, rel)
+        system = system_relation(self, node, alias, rel)
         if system is not None:
             return system
         view = self.context.view(node)
@@ -107,23 +104,6 @@ class FromBinder:
         source.names = renamed(self.context, source.names, node.alias)
         self.scope.add(source)
         return scan_of(source, keyed=table.primary_key is None if node.sample else needs_row_ids(self.context, table))
-
-    @overridable
-    def function_view(self, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
-        """A system view whose rows a function computes."""
-        schema, name = node.parts[-2] if len(node.parts) > 1 else None, node.parts[-1]
-        if name not in FUNCTION_VIEWS:
-            return None
-        if schema == "public" and name.startswith("pg_stat_statements"):  # where PostgreSQL installs the extension
-            schema = None
-        is_hidden = schema is None and self.context.names.is_relation(self.context.relation_name(node))
-        if is_hidden or schema not in (None, "pg_catalog"):
-            return None
-        inner, plan = self.queries.bind_text(f"SELECT * FROM {FUNCTION_VIEWS[name]}()", rel)
-        self.context.next_rel = inner.next_rel
-        source = self.add(node, alias, rel, output_columns(plan))
-        source.schemas, source.origins = ("pg_catalog",), _own_columns(CATALOGS.get(name, 0), source)
-        return Derived(rel, plan, alias, len(source.names))
 
     def view(self, view: View, alias: str, rel: int, node: syntax.TableRef) -> Plan:
         """A view is its query, bound for itself: it sees neither the statement's literals nor its common tables."""

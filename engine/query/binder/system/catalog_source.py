@@ -17,6 +17,7 @@ from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import tokenize, top_level
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import shown_text
 from exdbsql.schema.model.routines import Routine
@@ -52,6 +53,11 @@ class BoundSource(CatalogSource):
     def __init__(self, names: Names) -> None:
         super().__init__(names)
         self._columns: dict[str, tuple[Column, ...]] = {}
+
+    def system(self, database: str = "") -> CatalogSource:
+        from exdbsql.engine.query.binder.system.system_source import system_source  # It extends this class.
+
+        return system_source(database, not database or self.access.is_member(self.role, SUPERUSER, inherited=True))
 
     def _query(self, name: str) -> str:
         return (self.dictionary.views.get(name) or self.dictionary.tables[name]).query or ""

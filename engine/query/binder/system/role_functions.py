@@ -4,9 +4,11 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.lookups import Lookups
-from exdbsql.engine.query.catalog.system_views import find_system_view
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.schema import sqlstate
+from exdbsql.schema.catalogs.declarations import (
+    stored_system_relation,
+)
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey, language_key
@@ -60,8 +62,8 @@ class PrivilegeInquiry:
                 access.is_admin(name, of) if option else access.is_member(name, of, inherited=privilege == "USAGE")
                 for privilege, option in wanted
             )
-        if self._kind == "table" and self._is_catalog(target):
-            return access.is_superuser(name) or ("SELECT", False) in wanted
+        if self._kind == "table" and (system := stored_system_relation(self._lookups.relation(target))):
+            return access.is_superuser(name) or (("SELECT", False) in wanted and not system.is_restricted)
         routine = self._lookups.routine(target) if self._kind == "function" else None
         if routine is not None and routine.key is None:
             return access.is_superuser(name) or ("EXECUTE", False) in wanted
@@ -80,12 +82,6 @@ class PrivilegeInquiry:
         if word not in known or option not in ("", "WITH GRANT OPTION", "WITH ADMIN OPTION"):
             raise DataError(f'unrecognized privilege type: "{text.strip()}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
         return word, bool(option)
-
-    def _is_catalog(self, target: str | int) -> bool:
-        if isinstance(target, int):
-            return target in oids.CATALOGS.values()
-        schema, _, name = target.rpartition(".")
-        return find_system_view(schema or None, name) is not None
 
     def _object(self, target: str | int) -> ObjectKey | None:
         if self._kind == "database":

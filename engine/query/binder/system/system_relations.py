@@ -3,19 +3,23 @@
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.readers import CatalogReader
 from exdbsql.engine.query.catalog.relations import SEQUENCE_COLUMNS, is_required
 from exdbsql.engine.query.catalog.source import CatalogSource
-from exdbsql.engine.query.catalog.system_views import find_system_view
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.catalogs.declarations import (
+    SystemRelation,
+    find_system_relation,
+    stored_system_relation,
+)
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
+from exdbsql.schema.model.row_types import system_columns, system_row_type
 from exdbsql.schema.model.search_path import ALL_NAMES, note_names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, OID, SqlType
@@ -53,23 +57,45 @@ def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel
     elif stored in dictionary.sequences:
         oid, read = context.dictionary.oid_of.relation(stored), _sequence_reader(context, stored)
         columns = [(column.name, column.type) for column in SEQUENCE_COLUMNS]
-    elif (view := find_system_view(schema, parts[-1])) is not None:
-        oid = oids.CATALOGS.get(parts[-1], 0)
-        read = CatalogReader(catalog_source(context), parts[-1], view, oid)
-        columns = view.columns
+    elif (system := _declared(stored, schema, parts[-1])) is not None:
+        return _catalog_scan(binder, node, alias, rel, system)
     else:
         return None
-    outputs = tuple(
-        OutputColumn(name, t, True, (oid, number) if oid else None)
-        for number, (name, t) in enumerate((*columns, ("tableoid", OID)), 1)
-    )
-    source = binder.add(node, alias, rel, outputs[:-1])
-    source.schemas, source.used = (schema or "pg_catalog",), read.used if isinstance(read, CatalogReader) else set()
-    context.made[f"tableoid {rel}"] = Column(OID, True, rel, len(columns), "tableoid")
-    call = Call(
-        BIGINT, False, "system_rows", "system_rows(txn)", (), names=(("system_rows", read),), volatility="stable"
-    )
-    return FunctionScan(rel, (call,), (len(outputs),), parts[-1], False)
+    _add(binder, node, alias, rel, oid, columns).schemas = (schema or "pg_catalog",)
+    return _scan(rel, parts[-1], len(columns), read)
+
+
+def _declared(stored: str, schema: str | None, name: str) -> SystemRelation | None:
+    if schema == "public" and name.startswith("pg_stat_statements"):  # PostgreSQL installs the extension there.
+        return find_system_relation("pg_catalog", name)
+    return stored_system_relation(stored)
+
+
+def _catalog_scan(binder: "FromBinder", node: syntax.TableRef, alias: str, rel: int, relation: SystemRelation) -> Plan:
+    context = binder.context
+    stored, read = context.names.stored(relation), CatalogReader(catalog_source(context), relation)
+    if relation.is_restricted:
+        context.requirements.append(Requirement(ObjectKey(relation.kind, stored), "SELECT"))
+    source = _add(binder, node, alias, rel, relation.oid, [(one.name, one.type) for one in system_columns(relation)])
+    source.schemas, source.used, source.row_type = (relation.schema,), read.used, system_row_type(relation)
+    if relation.session:  # The use of ``txn.`` tells the planner that the rows depend on the session's state.
+        template = "system_rows(txn and txn.given_values.settings)"
+        return _scan(rel, relation.name, len(relation.attributes), read.of_session, template)
+    return _scan(rel, relation.name, len(relation.attributes), read)
+
+
+def _add(
+    binder: "FromBinder", node: syntax.TableRef, alias: str, rel: int, oid: int, columns: Sequence[tuple[str, SqlType]]
+) -> Source:
+    """Add the columns to the scope. A row has its ``tableoid`` after them."""
+    binder.context.made[f"tableoid {rel}"] = Column(OID, True, rel, len(columns), "tableoid")
+    outputs = [OutputColumn(name, t, True, (oid, number)) for number, (name, t) in enumerate(columns, 1)]
+    return binder.add(node, alias, rel, outputs)
+
+
+def _scan(rel: int, name: str, width: int, read: _Reader, template: str = "system_rows(txn)") -> Plan:
+    call = Call(BIGINT, False, "system_rows", template, (), names=(("system_rows", read),), volatility="stable")
+    return FunctionScan(rel, (call,), (width + 1,), name, False)
 
 
 def _unpopulated_reader(name: str) -> _Reader:

@@ -7,7 +7,9 @@ import pytest
 import exdbsql
 from exdbsql.engine.query import rules
 from exdbsql.engine.query.catalog import source
-from exdbsql.engine.query.catalog.readers import KEYS
+from exdbsql.schema.catalogs.declarations import (
+    system_relations,
+)
 from exdbsql.schema.model.oids import derived_oid
 from tests.executed_lines import lines_of
 from tests.sql_scripts import run_script
@@ -33,7 +35,8 @@ CREATE FUNCTION pass() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; EN
 CREATE CONSTRAINT TRIGGER checked AFTER UPDATE OF n ON item FOR EACH ROW EXECUTE FUNCTION pass();
 COMMENT ON INDEX doubled IS 'index'; COMMENT ON INDEX item_pkey IS 'key'; COMMENT ON COLUMN item.n IS 'column';
 COMMENT ON CONSTRAINT apart ON shelf IS 'constraint'; COMMENT ON TRIGGER checked ON item IS 'trigger';
-COMMENT ON FUNCTION twice IS 'function'; CREATE TEMP TABLE scratch (id serial PRIMARY KEY)
+COMMENT ON FUNCTION twice IS 'function'; CREATE TEMP TABLE scratch (id serial PRIMARY KEY);
+INSERT INTO item (n) VALUES (1)
 """
 
 
@@ -53,9 +56,9 @@ def test_every_key_finds_the_rows_of_a_full_scan(con, monkeypatch):
     monkeypatch.setattr(source, "_FEW_PARTS", 10_000)
     assert rows(con, "SELECT relkind FROM pg_class WHERE relname = 'shelf'") == [("r",)]
     run_script(con, "BEGIN; ALTER TABLE shelf RENAME TO rack; ALTER INDEX doubled RENAME TO shelf")
-    for name, keys in KEYS.items():
-        relation = name if name.startswith("pg_") else f"information_schema.{name}"
-        for key in keys:
+    for one in system_relations().values():
+        name, relation = one.name, f"{one.schema}.{one.name}"
+        for key, *_ in (key.split(":") for key in one.keys.split()):
             everything = con.execute(f"SELECT {key}, * FROM {relation}").fetchall()
             assert everything, name
             for value in list(dict.fromkeys(row[0] for row in everything if row[0] is not None))[-60:]:

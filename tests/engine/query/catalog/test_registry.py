@@ -8,7 +8,6 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.query.binder.functions.calls import FORMS
-from exdbsql.engine.query.catalog.system_views import PG_CATALOG
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.registry import (
     REGISTRY,
@@ -22,6 +21,9 @@ from exdbsql.engine.query.functions.registry import (
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.schema.base.manifests import manifests
+from exdbsql.schema.catalogs.declarations import (
+    system_relations,
+)
 from exdbsql.schema.model.domains import FIELD_CHECK
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import INTEGER, TEXT
@@ -67,10 +69,11 @@ def test_references_between_the_catalogs_resolve(con):
 
 
 def test_every_catalog_has_rows_of_its_columns_and_an_oid(con):
-    for name, view in PG_CATALOG.items():
+    for view in system_relations().values():
+        name = f"{view.schema}.{view.name}"
         rows = con.execute(f"SELECT * FROM {name} WHERE tableoid = '{name}'::regclass").fetchall()
         for row in rows[:: max(1, len(rows) // 10)]:
-            for (column, kind), value in zip(view.columns, row, strict=True):
+            for (column, kind, _), value in zip(view.attributes, row, strict=True):
                 assert kind.coerce(value) == value, (name, column)
 
 
