@@ -15,6 +15,7 @@ from exdbsql.schema.base.stored_names import (
     temporary_name,
 )
 from exdbsql.schema.base.tokens import Token, TokenKind
+from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.changes.routine_uses import call_name
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError
@@ -211,10 +212,12 @@ class ResolvingReader(TokenReader):
                 self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[-1])}"
                 return
             stored = reference.stored(names)
-            is_catalog = reference.kind != "type" and len(parts) == 1 and parts[0].startswith("pg_")
+            system = stored_system_relation(stored)
+            is_catalog = reference.kind != "type" and len(parts) == 1 and (system or parts[0].startswith("pg_"))
             if is_catalog and not names.is_relation(stored):
                 if reference.kind == "relation":
-                    self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[0])}"
+                    schema = system.schema if system else "pg_catalog"
+                    self.replacements[reference.start, reference.end] = f"{schema}.{quote_name(parts[0])}"
                 return
             if reference.kind == "type" and stored not in names.dictionary.all_types:
                 if (folder := unreserved_folder(parts[-1])) is not None:

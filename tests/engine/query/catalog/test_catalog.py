@@ -55,7 +55,7 @@ def test_a_tool_s_query_returns_the_expected_rows(con: Any, number: int) -> None
     ("sql", "expected"),
     [
         (
-            "SELECT relname, relkind FROM pg_class WHERE relkind <> 'i' ORDER BY 1",
+            "SELECT relname, relkind FROM pg_class WHERE relkind <> 'i' AND oid >= 16384 ORDER BY 1",
             [("p", "r"), ("q", "r"), ("q_id_seq", "S"), ("s", "S"), ("v", "v")],
         ),
         (
