@@ -48,6 +48,9 @@ STORED_READS: Final = 3
 PARTIAL_REPLICAS: Final = 3
 """The level of row filters and EVICT, after which a node holds only a part of a DISTRIBUTED table."""
 
+SYSTEM_ROWS: Final = 3
+"""Entries and snapshots may have rows of the system tables."""
+
 SUPPORTED_LEVEL: Final = 3
 """The highest level of this version. A level includes all lower ones."""
 

@@ -27,6 +27,7 @@ from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.model.triggers import Trigger
 
@@ -140,8 +141,8 @@ def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] |
     if made is database.dictionary:
         return
     complete_installation(database)
-    touched = sorted({*database.tables_by_id, *(table.id for table in made.tables.values())})
-    schema_change = SchemaChange(made, {}, touched)
+    touched = sorted({*database.tables_by_id, *(table.id for table in made.tables.values())} - SYSTEM_TABLES.keys())
+    schema_change = SchemaChange(made, {one: database.tables_by_id[one] for one in SYSTEM_TABLES}, touched)
     if rows is not None:
         _convert_node_local(database, schema_change)
     for table in made.tables.values():
@@ -233,7 +234,7 @@ def finish_definitions(database: SchemaOwner, schema_change: SchemaChange) -> No
         try:
             database.in_force = None
             _replace(database, schema_change, advances=True)
-            database.memory_used = sum(store.size for store in database.tables.values())
+            database.memory_used = sum(store.size for store in database.tables_by_id.values())
             database.in_force = Definitions(database.dictionary, database.tables)
         except (KeyboardInterrupt, SystemExit):
             continue

@@ -69,7 +69,7 @@ def image(
     """
     database.exchange.complete_installation()
     transaction = database.begin(read_only=True)
-    stores = [store for store in database.tables.values() if store.kind in kinds]
+    stores = [store for store in database.stores() if store.kind in kinds]
     numbered: list[_Numbered] = [
         (
             store,

@@ -51,8 +51,7 @@ class Tables(Protocol):
     installing: frozenset[TableStore]
     hurry_installation: Callable[[], None]
 
-    @property
-    def tables(self) -> Mapping[str, TableStore]:
+    def stores(self) -> list[TableStore]:
         """The permanent tables."""
 
     @property
@@ -111,7 +110,7 @@ class Placement:
     def _in_memory(self) -> dict[TableStore, int]:
         """Return the sizes of the tables in memory. Only those that have changed are measured again."""
         found, known = {}, {}
-        for store in self._database.tables.values():
+        for store in self._database.stores():
             if not store.is_on_disk:
                 version, size = self._sizes.get(id(store), (-1, 0))
                 found[store] = size if version == store.changed_at else bytes_in_memory(store)
@@ -261,7 +260,7 @@ class Placement:
         database = self._database
         while True:
             with database.commit_lock:
-                wanted = list(filter(self._is_misplaced, database.tables.values()))
+                wanted = list(filter(self._is_misplaced, database.stores()))
                 wanted += [] if (budget := self.budget) is None else self._surplus(self._in_memory(), budget)
                 if self._is_closed or not wanted:
                     self._mover = None

@@ -19,6 +19,7 @@ from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.rebuilds import empty_index
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.types.codec import is_identical
 from exdbsql.schema.types.column_batches import BY_COLUMN
@@ -116,7 +117,7 @@ class ReceivedTables:
     def publish(self, changes: Changes, position: int, time_us: int | None) -> None:
         """Publish the rows and other changes as one version. The caller has the commit lock and adopts the dictionary."""
         database = self._database
-        for store in database.tables.values():
+        for store in database.tables_by_id.values():
             if store.kind is not TableKind.REPLICATED or not (store.count() or store.definition.id in self._tables):
                 continue
             received = self._table(store.definition.id)
@@ -132,7 +133,7 @@ class ReceivedTables:
 
     def _table(self, table_id: int) -> _ReceivedTable:
         if table_id not in self._tables:
-            database, table = self._database, self._dictionary.table_by_id(table_id)
+            database, table = self._database, SYSTEM_TABLES.get(table_id) or self._dictionary.table_by_id(table_id)
             if table is None:
                 raise ProtocolError(f"the snapshot has rows of a table {table_id} that its dictionary lacks")
             received = self._tables[table_id] = _ReceivedTable(table, self._dictionary)

@@ -63,7 +63,7 @@ def export_replicated(
         claims = _claim_chunks(database.certification.claims.floor, list(database.certification.claims.entries))
         if database.certification.summary != HistorySummary():
             claims = chain(claims, [pack(["summary", database.certification.summary.to_wire()])])
-        dictionary, tables = database.dictionary, database.tables
+        dictionary, tables = database.dictionary, database.stores()
         sequences = {
             "sequences": sorted(database.sequences.upcoming.items()),
             "sequence versions": database.sequences.versions(),
@@ -80,7 +80,7 @@ def export_replicated(
 def _chunks(
     transaction: Transaction,
     dictionary: Dictionary,
-    tables: Mapping[str, TableStore],
+    tables: Iterable[TableStore],
     memory: list[Remembered],
     claims: Iterable[bytes],
     sequences: Mapping[str, object],
@@ -93,7 +93,7 @@ def _chunks(
         yield b""
         yield pack(["head", FORMAT, transaction.position, dictionary_to_wire(dictionary)])
         sent = 0
-        live = [store for store in tables.values() if store.kind is TableKind.REPLICATED]
+        live = [store for store in tables if store.kind is TableKind.REPLICATED]
         for store, rows in _frozen_rows(transaction, [one for one in live if one.definition.id not in without]):
             sent += len(rows)
             yield from table_chunks(store, rows, max_rows, max_bytes, by_column)

@@ -22,6 +22,7 @@ from exdbsql.engine.txn.history_summary import HistorySummary
 from exdbsql.engine.txn.sequence_ledger import Ledger, ledger_from_wire
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
+from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
 from exdbsql.schema.types.column_decoding import unpack_chunk
 
@@ -101,7 +102,8 @@ class SnapshotImport:
 
     def _read_history(self, entries: Iterable[Any]) -> None:
         for position, origin, table_id, keys in entries:
-            if self._dictionary.table_by_id(table_id) is None or type(position) is not int or type(origin) is not int:
+            table = SYSTEM_TABLES.get(table_id) or self._dictionary.table_by_id(table_id)
+            if table is None or type(position) is not int or type(origin) is not int:
                 raise ProtocolError(
                     f"the snapshot has certification history for a table {table_id!r:.40} that its dictionary lacks"
                 )
@@ -163,7 +165,7 @@ def _node_local_writes(database: "EngineState", committed: Iterable[PreparedComm
 
 def _install_history(database: "EngineState", memory: list[tuple[int, int, int, list[Key]]]) -> None:
     """Make the certification history of this node that of the snapshot."""
-    for store in database.tables.values():
+    for store in database.stores():
         store.touched = {}
     database.certification = CertificationHistory(rules=database.certification.rules)
     for position, origin, table_id, keys in memory:

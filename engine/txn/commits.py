@@ -27,6 +27,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import REPLICATED
 
 Changes = list[tuple[TableStore, Mapping[Key, Row | None]]]
@@ -253,7 +254,7 @@ def _in_remaining_tables(written: Changes, transaction: Transaction) -> Changes:
     def remains(store: TableStore) -> bool:
         if store.definition.is_temporary:
             return temporary is not None and temporary.has_store(store)
-        return catalog is None or catalog.has_store(store)
+        return catalog is None or catalog.has_store(store) or store.definition.id in SYSTEM_TABLES
 
     return [change for change in written if remains(change[0])]
 

@@ -58,5 +58,5 @@ def _finish(
     for store, made in dots:
         if store.distributed is not None:
             store.distributed.rebuild(made)
-    database.memory_used = sum(store.size for store in database.tables.values())
+    database.memory_used = sum(store.size for store in database.tables_by_id.values())
     database.head = (version, position)

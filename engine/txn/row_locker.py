@@ -76,6 +76,9 @@ class RowLocker(Protocol):
     def lock_sequence(self, sequence_id: int) -> None:
         """With waiting locks, wait for uncommitted DDL on a sequence."""
 
+    def counts_updates(self, store: TableStore) -> bool:
+        """Begin the update counts of a table if that is possible. Return whether this node's commits write them."""
+
     def share(self, transaction: "Transaction", store: TableStore, keys: Collection[Key]) -> None:
         """Require that the rows stay unchanged until the commit."""
 

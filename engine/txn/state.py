@@ -46,6 +46,7 @@ from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.errors import InterfaceError, NotSupportedError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 
 _SNAPSHOT_LEVELS: Final = (REPEATABLE_READ, READ_COMMITTED)
 
@@ -60,6 +61,7 @@ class EngineState:
     Attributes:
         dictionary: the current definitions.
         tables: the tables by name. DDL replaces the mapping and never modifies it.
+        tables_by_id: those and the system tables.
         in_force: `dictionary` and `tables` as one value; None while DDL replaces them and the indexes.
         name: the result of current_database().
         links: the foreign keys, replaced together with `tables`.
@@ -117,7 +119,9 @@ class EngineState:
         self.dictionary = Dictionary(next_table_id=dictionary.next_table_id)
         self.tables: PersistentMap[str, TableStore] = PersistentMap()
         self.in_force: Definitions | None = Definitions(self.dictionary, self.tables)
-        self.tables_by_id: dict[int, TableStore] = {}
+        self.tables_by_id = {
+            one.id: TableStore(one, 1, sized=memory_limit is not None) for one in SYSTEM_TABLES.values()
+        }
         self.name = ""
         self.links: ForeignKeyGraph = NO_LINKS
         self.code = SchemaCode({}, NO_LINKS)
@@ -192,6 +196,11 @@ class EngineState:
     def table(self, name: str) -> TableStore:
         """The table of that name; ProgrammingError 42P01 if there is none."""
         return table_of(self.tables, name)
+
+    def stores(self) -> list[TableStore]:
+        """The tables that make up the stored state: `tables`, and the system tables that have been used."""
+        system = map(self.tables_by_id.__getitem__, SYSTEM_TABLES)
+        return [*self.tables.values(), *(one for one in system if one.count() or one.touched or one.is_on_disk)]
 
     def close(self) -> None:
         """Refuse new transactions; those that are open may end."""

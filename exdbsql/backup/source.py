@@ -97,7 +97,7 @@ class _Snapshot:
         with engine.commit_lock:
             for section, kinds in ((REPLICATED, {TableKind.REPLICATED}), (engine.node_id, OWN)):
                 self._sections[section] = self._stack.enter_context(closing(image(engine, kinds)))
-            self._rows = sum(store.count() for store in engine.tables.values())
+            self._rows = sum(store.count() for store in engine.stores())
             self._dictionary, self._position = engine.dictionary, engine.applied_position
             self._sequences = sorted(copy_of(engine.sequences.upcoming).items())
             self._time = datetime.now(UTC)

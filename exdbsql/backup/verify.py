@@ -20,6 +20,7 @@ from exdbsql.engine.placement.settings import SMALLEST_CACHE
 from exdbsql.engine.query.runtime.digests import digest_text, hash_sum
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
+from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, DISK_FULL, UNDEFINED_FILE
 from exdbsql.schema.types.codec import unpack_tuples
@@ -75,7 +76,7 @@ def _verify_backup(path: Path, with_digests: bool, progress: Progress | None) ->
         info, total = backup.manifest.info, 0
         result = Verification(info, [path])
         for node in (None, *info.nodes):
-            every = backup.manifest.dictionary.tables.values()
+            every = (*backup.manifest.dictionary.tables.values(), *SYSTEM_TABLES.values())
             tables = {one.id: one for one in every if (one.kind is TableKind.REPLICATED) == (node is None)}
             sums, counts = dict.fromkeys(tables, 0), dict.fromkeys(tables, 0)
             for chunk, count in backup.chunks(REPLICATED if node is None else node):
@@ -86,7 +87,11 @@ def _verify_backup(path: Path, with_digests: bool, progress: Progress | None) ->
                     sums[table_id] += hash_sum(parts[1]) if with_digests else 0
             total += sum(counts.values())
             if with_digests:
-                result.digests |= {(_name(one), node): digest_text(sums[i], counts[i]) for i, one in tables.items()}
+                result.digests |= {
+                    (_name(one), node): digest_text(sums[i], counts[i])
+                    for i, one in tables.items()
+                    if i not in SYSTEM_TABLES
+                }
         if total != info.rows:
             raise ValueError(f"it has {total} rows instead of {info.rows}")
     return result

@@ -30,6 +30,7 @@ from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.rehearsals import rehearse_commit
 from exdbsql.replication.replicator import Replication
+from exdbsql.replication.system_keeper import SystemKeeper
 from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.errors import CommitOutcomeUnknownError, IntegrityError, InterfaceError, NoQuorumError
 from exdbsql.schema.model.access import SUPERUSER
@@ -62,6 +63,7 @@ class Database:
         storage: the durable storage, or None for an in-memory database.
         group_commit: flushes the storage of a standalone database, or None.
         backups: the running backups, and the status of scheduled ones.
+        system_keeper: assigns and aborts transaction IDs.
     """
 
     def __init__(
@@ -86,6 +88,7 @@ class Database:
         self.storage = storage
         self.group_commit = GroupCommit(storage) if isinstance(storage, Storage) else None
         self.backups = BackupSource(engine, replication)
+        self.system_keeper = SystemKeeper(engine, replication)
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(_end_sessions, self._sessions)
         engine.on_discarded = Reclaimer(engine, self._release_stale_plans).note
@@ -331,6 +334,7 @@ class Database:
             session.end(deadline - monotonic())
         if self.replication is not None:
             self.replication.close()
+        self.system_keeper.close()
         if self.group_commit is not None:
             self.group_commit.close()
         if self.storage is not None:

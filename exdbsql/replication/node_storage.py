@@ -442,7 +442,7 @@ class NodeStorage:
 
     def choose_saved_tables(self) -> frozenset[int] | None:
         """Return the ids of the replicated tables that the next checkpoint refers to, or None if it has no references."""
-        stores = [store for store in self.engine.tables.values() if store.is_on_disk and store.kind not in OWN]
+        stores = [store for store in self.engine.stores() if store.is_on_disk and store.kind not in OWN]
         self._saved_tables = frozenset(store.definition.id for store in stores) if self._saves_disk() else None
         if self._saved_tables is None and not (self.is_starting or self._has_advised_upgrade):
             self._advise_upgrade()

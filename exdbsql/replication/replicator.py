@@ -143,7 +143,7 @@ class Replication:
         self._builds = BuildService(engine, self.log, self.log.backup_marks)
         self.sql_addresses = SqlAddresses(self._builds)
         self._ranges: RangeKeeper | None = None
-        engine.sequence_log = LoggedSequences(self._ask)
+        engine.sequence_log = LoggedSequences(self.ask)
         engine.expects_staged = self.log.has_stages
         engine.sequences.holding = holding
         engine.enter_cluster(node_id, secrets.randbits(32))
@@ -200,7 +200,7 @@ class Replication:
     def keep_ranges(self) -> None:
         """After `attach_node`, take the keys of LOCAL and DISTRIBUTED tables from ranges of this node."""
         folder = None if self.storage is None else self.storage.folder
-        self._ranges = RangeKeeper(self._engine, self.node, folder, self.require_quorum, self._ask)
+        self._ranges = RangeKeeper(self._engine, self.node, folder, self.require_quorum, self.ask)
         self._engine.sequences.ranges, self.log.check_ranges = self._ranges, self._ranges.wake
 
     def _save_for_another(self, another: bool) -> None:
@@ -625,7 +625,7 @@ class Replication:
             with contextlib.suppress(ClusterError):
                 self.node.wait_applied_everywhere()
 
-    def _ask(self, command: bytes) -> object:
+    def ask(self, command: bytes) -> object:
         """Put a command into the log in the middle of a statement, which holds a lock and can be cancelled.
 
         A fiber gets here only if the sequence values that it expected were taken after its statement was scheduled.

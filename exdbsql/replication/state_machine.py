@@ -12,6 +12,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
   went ahead (:mod:`exdbsql.replication.staged_rows`).
 - ``["notify", database, pid, channels and payloads, command]``: a transaction that sends notifications if it commits.
 - ``["take" | "set" | "return" | "ranges", ...]``: sequence operations (:mod:`exdbsql.replication.logged_sequences`).
+- ``["assign" | "abort" | "count" | "sweep", ...]``: changes of system tables (:mod:`exdbsql.engine.txn.system.commands`).
 - ``["backup", token]``: the position of a backup (:mod:`exdbsql.replication.backup_marks`).
 - ``["close", name, node, incarnation, ended incarnations]``: closes a commit ID
   (:mod:`exdbsql.replication.commit_ids`).
@@ -39,6 +40,7 @@ from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.ddl_parts import with_parts, without_parts
 from exdbsql.engine.txn.history_summary import TABLE_BYTES
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
+from exdbsql.engine.txn.system import commands as system_commands
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import commit_ids, early_data, logged_sequences, rehearsals
 from exdbsql.replication.backup_marks import MARK, BackupMarks
@@ -61,7 +63,7 @@ _HEAD_BYTES: Final = 1 + commit_ids.NAME_BYTES
 _RESOLVED: Final = "resolved"
 _STAGED: Final = "staged"
 _NOTIFY: Final = "notify"
-_SEQUENCE_KINDS: Final = tuple(codec.pack(kind) for kind in logged_sequences.KINDS)
+_BRIEF_KINDS: Final = tuple(map(codec.pack, (*logged_sequences.KINDS, *system_commands.KINDS)))
 _MAX_SNAPSHOT_BYTES: Final = 1024 * 1024
 
 
@@ -85,6 +87,7 @@ class ReplicatedStateMachine:
         stages: the parts of large commits.
         own_stages: by stage id, the tokens of this process's unfinished commits.
         check_ranges: called after a change that may require new sequence ranges.
+        watch_ids: called after a change that may have assigned transaction IDs.
     """
 
     def __init__(
@@ -104,6 +107,7 @@ class ReplicatedStateMachine:
         self.stages = Stages(engine)
         self.own_stages: dict[bytes, bytes] = {}
         self.check_ranges: Callable[[], None] = lambda: None
+        self.watch_ids: Callable[[], None] = lambda: None
         self._incoming: WeakKeyDictionary[Stage, IncomingRows] = WeakKeyDictionary()
         self._engine = engine
         self._node_id = node_id
@@ -211,6 +215,11 @@ class ReplicatedStateMachine:
                 return Part()
             case [str(kind), *arguments] if kind in logged_sequences.KINDS:
                 return self._apply_to_sequences(index, origin, kind, arguments)
+            case [str(kind), argument] if kind in system_commands.KINDS:
+                change = partial(system_commands.apply_command, self._engine, (kind, argument), origin.node_id, index)
+                self._engine.apply_entry(index, change)
+                self.watch_ids()
+                return Part()
             case [str(kind), str(text)] if kind in (text_ddl.STATEMENT, text_ddl.EXTENDED_STATEMENT):
                 self._before_ddl(index)
                 return with_room(partial(text_ddl.apply_statement, self._engine, index, kind, text))
@@ -292,7 +301,7 @@ class ReplicatedStateMachine:
 
     def is_brief(self, command: bytes) -> bool:
         """Whether a command takes time only in proportion to its size. DDL and staged commits do not."""
-        is_plain = command.startswith(_TRANSACTION) or command.startswith(_SEQUENCE_KINDS, 1)
+        is_plain = command.startswith(_TRANSACTION) or command.startswith(_BRIEF_KINDS, 1)
         return is_plain and not self._engine.placement.is_moving
 
     def _apply_notifying(self, index: int, origin: Origin, command: bytes, sent: Sent) -> object:
@@ -339,6 +348,7 @@ class ReplicatedStateMachine:
         """Replace the replicated state by a snapshot's; on an error nothing changed."""
         with_room(partial(self._restore, chunks))  # it holds definitions
         self.broker.mark_gap("The node caught up with its cluster from a snapshot.")
+        self.watch_ids()
         self.check_ranges()
 
     def _restore(self, chunks: Iterator[bytes]) -> None:

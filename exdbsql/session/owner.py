@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.monitoring.statistics import Statistics
     from exdbsql.replication.node_storage import NodeStorage
+    from exdbsql.replication.system_keeper import SystemKeeper
     from exdbsql.session.limits.watchdog import Watchdog
     from exdbsql.session.locking.lock_manager import LockManager
     from exdbsql.session.transactions.group_commit import GroupCommit
@@ -23,6 +24,7 @@ class SessionOwner(CommandDatabase, Protocol):
     broker: NotificationBroker
     locks: LockManager
     statistics: Statistics
+    system_keeper: SystemKeeper
     watch: Watchdog
     storage: Storage | NodeStorage | None
     group_commit: GroupCommit | None

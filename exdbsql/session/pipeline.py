@@ -377,7 +377,7 @@ class Pipeline:
                 self._block.transaction = transaction
             if self._block.transaction is not None:  # a routine has used the block
                 self._committer.commit_block()
-            elif planned.writes or transaction.by_table or locks.notifications.pending:
+            elif planned.writes or transaction.by_table or locks.notifications.pending or locks.ids.own:
                 self._committer.commit_transaction(transaction)
             elif self._database.storage is not None:
                 self._consistency.after_query()

@@ -1,4 +1,4 @@
-"""Computes ``ctid`` and ``xmin``. Rows store neither, so both derive from what all nodes have: the key and the values."""
+"""Computes ``ctid`` and ``xmin``. Rows store neither, so both derive from what all nodes have."""
 
 from collections.abc import Iterable
 from hashlib import blake2b
@@ -7,6 +7,9 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
+from exdbsql.engine.txn.system.update_counts import update_count
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.types.codec import pack
 
@@ -14,7 +17,6 @@ _HASHED: Final = 1 << 104
 """Marks an identifier that is a hash. It lies above all integer keys."""
 NEWER_VERSION: Final = 1 << 105
 """A recheck adds this to the identifier of a row that has changed, which then equals no other."""
-_FIRST_NORMAL_XID: Final = 3
 _MOST_RECENT_KEYS: Final = 50_000
 _LONGEST_RECENT_KEY: Final = 200
 _recent_keys: Final[dict[int, tuple[Any, ...]]] = {}
@@ -65,6 +67,15 @@ class RowFinder:
         return self._all_keys.get(identifier)
 
 
-def row_version(*values: Any) -> int:
-    """The ``xmin`` of a row: a hash of its values that also fits a signed 32-bit integer."""
-    return max(int.from_bytes(blake2b(pack(values), digest_size=4).digest()) >> 1, _FIRST_NORMAL_XID)
+def row_version(txn: Transaction, table: str, is_returned: bool, row_id: int | None, *row: Any) -> int:
+    """The ``xmin`` of a row: a hash of its values plus its update count. It also fits a signed 32-bit integer.
+
+    `is_returned` means that the row is the result of a change, which may not be in the write buffer yet.
+    """
+    version = max(int.from_bytes(blake2b(pack(row), digest_size=4).digest()) >> 1, FIRST_NORMAL_ID)
+    store, session = txn.table(table), txn.given_values.locker
+    is_counted = session is not None and session.counts_updates(store)
+    if (key := row_id if store.key_of is None else store.key_of(row)) is not None:
+        is_written = is_returned or (store in txn.by_table and txn.by_table[store].writes.get(key) == row)
+        version += update_count(txn, store, key, row, is_written=is_written and is_counted)
+    return FIRST_NORMAL_ID + (version - FIRST_NORMAL_ID) % (2**31 - FIRST_NORMAL_ID)

@@ -21,6 +21,7 @@ from exdbsql.commands.configuration.settings import Settings
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.notifications import Notification
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.system.update_counts import can_count, is_counted
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base import lock_modes as modes
@@ -31,6 +32,7 @@ from exdbsql.session.locking.locks import SessionLocks
 from exdbsql.session.locking.ordered_sequences import OrderedSequences
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.transactions.notifications import SessionNotifications
+from exdbsql.session.transactions.session_ids import SessionIds
 
 log = logging.getLogger("exdbsql.service")
 
@@ -59,7 +61,9 @@ class SessionCoordination(SessionLocks):
     def __init__(
         self, database: SessionOwner, settings: Settings, running: Cancellation, notice: Callable[[str], None]
     ) -> None:
-        super().__init__(database.locks, database.engine, running, SessionNotifications(database.broker))
+        super().__init__(
+            database.locks, database.engine, running, SessionNotifications(database.broker), SessionIds(database)
+        )
         self.advisory: Counter[tuple[Hashable, int]] = Counter()
         self.database = database
         self._owed: Counter[tuple[Hashable, int]] = Counter()
@@ -99,6 +103,18 @@ class SessionCoordination(SessionLocks):
         self.check_cancelled()
         return result
 
+    def ask_ids(self, transaction: Transaction, method: str, *arguments: int) -> Any:
+        """Run a method of `ids` for an SQL function."""
+        self.active = self.ids.is_used = True
+        return self._running.shielded(getattr(self.ids, method), transaction, *arguments)
+
+    def counts_updates(self, store: TableStore) -> bool:
+        """Begin the update counts of a table if that is possible. Return whether this node's commits write them."""
+        keeper = self.database.system_keeper
+        if can_count(self._engine, store) and not is_counted(self._engine, store):
+            self._running.shielded(keeper.begin_counts, store)
+        return is_counted(self._engine, store) and not keeper.is_detached
+
     def run_ddl(self, transaction: Transaction, work: Callable[[], object], command: str = "") -> None:
         """Run the row work of a transaction's DDL. It obeys cancellation and `statement_timeout`, but not `work_mem`."""
         outer = self.defining, self._running.limits_memory, self._running.command
@@ -118,6 +134,7 @@ class SessionCoordination(SessionLocks):
         self.notifications.unlisten_all()
         if self._watch is not None:
             self._watch.holders.pop(self.owner, None)
+        self.ids.end()
         super().close()
 
     # Locks

@@ -38,6 +38,7 @@ from exdbsql.session.locking.priority import TABLE_LOSSES, Losses
 from exdbsql.session.locking.recent_claims import Claim
 from exdbsql.session.locking.statement_locks import StatementLocks
 from exdbsql.session.transactions.notifications import SessionNotifications
+from exdbsql.session.transactions.session_ids import SessionIds
 
 ATTEMPTS: Final = 100
 """How often the node runs a statement or a READ COMMITTED transaction before it reports a conflict."""
@@ -55,6 +56,7 @@ class SessionLocks(StatementLocks):
 
     Attributes:
         notifications: the session's notifications, which are undone together with the locks.
+        ids: has the transaction's ID, which ends together with the locks.
         conflicts: the node's conflict counts by table ID.
         checks_commit: whether `verifies` may be set, or the transaction has selected rows.
         guarded: false if `before_commit` may be skipped.
@@ -71,16 +73,22 @@ class SessionLocks(StatementLocks):
         "checks_commit",
         "effects",
         "guarded",
+        "ids",
         "losses",
         "notifications",
         "ordered",
     )
 
     def __init__(
-        self, manager: LockManager, engine: Engine, running: Cancellation, notifications: SessionNotifications
+        self,
+        manager: LockManager,
+        engine: Engine,
+        running: Cancellation,
+        notifications: SessionNotifications,
+        ids: SessionIds,
     ) -> None:
         super().__init__(manager, engine, running)
-        self.notifications = notifications
+        self.notifications, self.ids = notifications, ids
         self.effects: list[Callable[[], object]] = []
         self.conflicts: defaultdict[int, int] = defaultdict(int)
         self._counted: weakref.ref[ConflictError] | None = None
@@ -266,6 +274,8 @@ class SessionLocks(StatementLocks):
         """Release the locks after a commit has been applied, or after a rollback. Call it if `active`."""
         self.release()
         self._queue, self.queued_by = [], None
+        if self.ids.is_used:
+            self.ids.end()
         if self.notifications.pending:
             self.notifications.rollback_to(0)
         if self._shared:

@@ -15,6 +15,7 @@ from exdbsql.engine.ddl.resolution import catch_up
 from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_concurrent
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
+from exdbsql.engine.txn.system.transaction_ids import lost_id, write_outcome
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import fire_deferred
 from exdbsql.replication.replicator import goes_through_log
@@ -22,6 +23,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.ddl_statements import DdlStatement
+from exdbsql.schema.model.system_tables import COUNTED_TABLES
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.locking.coordination import SessionCoordination
@@ -46,6 +48,7 @@ class Committer:
     ) -> None:
         self.settings, self._block, self._locks, self._guard, self._timer = settings, block, locks, guard, timer
         self._database, self._engine, self._consistency = locks.database, locks.database.engine, consistency
+        self._counted_tables = self._engine.tables_by_id[COUNTED_TABLES.id]
         self._commits_wait = self._database.replication is not None or self._database.storage is not None
 
     def commit(self) -> None:
@@ -180,6 +183,8 @@ class Committer:
                 not locks.waits or locks.checks_commit or self._engine.code.has_deferrable or not transaction.is_plain
             ):
                 self._lock(transaction)
+            if locks.ids.own is not None or self._counted_tables.count():
+                self._write_system_rows(transaction)
             if locks.epoch is not None:
                 self._check_epoch(transaction)
             if not transaction.is_plain or self._commits_wait or (locks.active and locks.notifications.pending):
@@ -197,6 +202,16 @@ class Committer:
             locks.lost(transaction, conflict)
             raise
         locks.counters.commits += 1
+
+    def _write_system_rows(self, transaction: Transaction) -> None:
+        """These rows need no locks, so they are written after those of the commit are taken."""
+        keeper, own = self._database.system_keeper, self._locks.ids.own
+        transaction.is_read_only = False  # It may have an ID, or have become read-only after its changes.
+        keeper.write_counts(transaction)
+        if own is not None:
+            if keeper.is_detached:
+                raise lost_id()
+            write_outcome(transaction, own)
 
     def _check_epoch(self, transaction: Transaction) -> None:
         """Fail if the locks are lost. The log cannot fence a commit of node-local rows, so its node catches up first."""

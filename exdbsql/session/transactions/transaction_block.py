@@ -128,7 +128,9 @@ class TransactionBlock:
     def has_writes(self) -> bool:
         """Whether it has changed something."""
         transaction = self.transaction
-        return transaction is not None and (transaction.has_writes or bool(self.locks.notifications.pending))
+        return transaction is not None and (
+            transaction.has_writes or bool(self.locks.notifications.pending or self.locks.ids.own)
+        )
 
     @property
     def temporary_catalog(self) -> PrivateCatalog | None:

@@ -1,18 +1,18 @@
 """Binds the system columns ``ctid``, ``xmin`` and ``xmax``.
 
-There are no heap pages and no transaction ids. ``ctid`` identifies a row, ``xmin`` changes with the row's values, and
+Rows have no pages and store no transaction IDs. ``ctid`` identifies a row, ``xmin`` changes with each update, and
 ``xmax`` tells an inserted row from an updated one in RETURNING. A use that needs more than that is rejected.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 from exdbsql.engine.query.functions.aggregates import is_aggregate_name
-from exdbsql.engine.query.ir.expressions import Call, Column, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
 from exdbsql.engine.query.ir.plan import Scan
 from exdbsql.engine.query.library.row_versions import row_identifier, row_version
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -21,7 +21,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
-from exdbsql.schema.types.sql_types import BIGINT, TID, XID, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, TID, XID
 
 NAMES: Final = ("ctid", "xmin", "xmax")
 _NEED_KEYS: Final = re.compile("ctid|xmin", re.IGNORECASE)
@@ -70,22 +70,27 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
         return source.system.xmax
     if name == "xmin":
         _check_version_use(scope, node)
-        values = [source.implicit_column(i) for i in range(len(source.names))]
-        version = _call(XID, name, row_version, values, strict=False)
-        if not source.optional:
-            return version
-        return Call(XID, True, name, "({0}, {1})[0]", (version, key_of(source)[0]))
+        return _version(source, source.system)
     _check_identifier_use(context, node)
     key = key_of(source)
     if not key:
         raise context.unsupported(node, "ctid in an INSERT into a table without a primary key")
-    return _call(TID, name, row_identifier, key, strict=True)
+    template = f"row_identifier({', '.join(f'{{{i}}}' for i in range(len(key)))})"
+    return Call(
+        TID, any(part.nullable for part in key), name, template, key, names=(("row_identifier", row_identifier),)
+    )
 
 
-def _call(result: SqlType, name: str, function: Callable[..., Any], args: Sequence[Expr], *, strict: bool) -> Call:
-    template = f"{function.__name__}({', '.join(f'{{{i}}}' for i in range(len(args)))})"
-    nullable = strict and any(arg.nullable for arg in args)
-    return Call(result, nullable, name, template, tuple(args), strict, names=((function.__name__, function),))
+def _version(source: Source, system: SystemColumns) -> Expr:
+    assert source.table is not None
+    values = map(source.implicit_column, range(len(source.names)))
+    row_id = Const(BIGINT, True, None) if system.row_id is None else key_of(source)[0]
+    args: tuple[Expr, ...] = (row_id, *values)
+    template = f"row_version(txn, table, {system.xmax is not None}, {', '.join(f'{{{i}}}' for i in range(len(args)))})"
+    if source.optional:
+        template, args = f"(None if {{{len(args)}}} is None else {template})", (*args, key_of(source)[0])
+    names = ("row_version", row_version), ("table", source.table.name)
+    return Call(XID, source.optional, "xmin", template, args, False, names=names, volatility="stable")
 
 
 def _owner(scope: Scope, node: syntax.ColumnRef) -> Source | None:
@@ -137,6 +142,8 @@ def _check_version_use(scope: Scope, node: syntax.ColumnRef) -> None:
         match parent:
             case syntax.Cast() | syntax.Row() | syntax.Operator(op="||"):
                 continue
+            case syntax.Call(name="age"):
+                pass
             case syntax.Call(over=None) if not is_aggregate_name(parent.name) or "json" in parent.name:
                 continue
             case (
@@ -160,7 +167,9 @@ def _check_version_use(scope: Scope, node: syntax.ColumnRef) -> None:
             ):
                 return
         error = context.unsupported(node, "this use of xmin")
-        error.hint = "xmin is a hash of the row, not a transaction id. Compare it only with a value read from that row."
+        error.hint = (
+            "xmin is a version of one row, not a transaction ID. Compare it only with a value read from that row."
+        )
         raise error
 
 

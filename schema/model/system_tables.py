@@ -1,0 +1,31 @@
+"""The replicated tables in which a database keeps state of its own.
+
+No dictionary lists them, so SQL cannot name them. They have fixed, negative IDs. Their rows are versioned, certified,
+logged and backed up like any others.
+"""
+
+from typing import Final
+
+from exdbsql.schema.model.table import REPLICATED, Column, StorageOption, Table, UniqueKey
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, SqlType
+
+
+def _table(table_id: int, name: str, storage: StorageOption, key_width: int, /, **types: SqlType) -> Table:
+    columns = tuple(Column(column, its_type, not_null=True) for column, its_type in types.items())
+    key = UniqueKey(f"{name}_pkey", tuple(types)[:key_width])
+    return Table(table_id, name, REPLICATED, columns, key, storage=storage)
+
+
+ASSIGNED_IDS: Final = _table(-1, "exdb_assigned_ids", "memory", 1, id=BIGINT, node=BIGINT, token=BYTEA)
+"""The newest transaction ID, and those that had no outcome when it was assigned."""
+
+OUTCOMES: Final = _table(-2, "exdb_outcomes", "memory", 1, id=BIGINT, is_committed=BOOLEAN)
+"""How the recent transactions with IDs have ended."""
+
+COUNTED_TABLES: Final = _table(-3, "exdb_counted_tables", "memory", 1, table_id=BIGINT)
+"""The tables whose ``xmin`` has been read."""
+
+UPDATE_COUNTS: Final = _table(-4, "exdb_update_counts", "auto", 2, table_id=BIGINT, packed_key=BYTEA, count=BIGINT)
+"""How often each row of those tables has been updated since. A count of 0 has no row."""
+
+SYSTEM_TABLES: Final = {table.id: table for table in (ASSIGNED_IDS, OUTCOMES, COUNTED_TABLES, UPDATE_COUNTS)}
