@@ -13,7 +13,6 @@ from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.schema.base.persistent_map import PersistentMap
 
 
 class Publisher(Protocol):
@@ -22,7 +21,7 @@ class Publisher(Protocol):
     head: tuple[int, int]
     unpruned: dict[TableStore, None]
     memory_used: int
-    tables: PersistentMap[str, TableStore]
+    tables_by_id: dict[int, TableStore]
 
 
 def finish_publication(

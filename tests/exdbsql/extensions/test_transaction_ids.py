@@ -161,7 +161,7 @@ def test_a_failed_node_holds_back_no_snapshot(tmp_path, is_disk):
         run(con := cluster.connect(node), "SET read_consistency = 'current'")
         return con
 
-    with nodes(tmp_path, (1, 1, 1), SCHEMA, is_disk) as cluster:
+    with nodes(tmp_path, (1, 1, 1), SCHEMA, is_disk=is_disk) as cluster:
         first, second, third = map(connect, range(3))
         lost = value(third, "BEGIN; INSERT INTO event VALUES (1) RETURNING tx")
         assert value(first, "INSERT INTO event VALUES (2) RETURNING tx") == lost + 1
