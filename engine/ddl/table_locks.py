@@ -25,6 +25,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.table import ONLY_CHECKS, ForeignKey, Table
+from exdbsql.schema.types.nested_types import user_types
 
 
 def locks_of_change(
@@ -143,7 +144,7 @@ def _parents(dictionary: Dictionary, table: Table | None) -> Counter[int]:
 def name_locks(before: Dictionary, made: Dictionary) -> dict[str, int]:
     """The lock modes by name for new relations, for changed types and routines, and for those that changes use."""
     changed = [new for old, new in changed_tables(before, made) if new is not None and new != old]
-    types = [column.domain or column.type.element or column.type for table in changed for column in table.columns]
+    types = [one for table in changed for column in table.columns for one in user_types(column.domain or column.type)]
     names = [
         *(name for table in changed for name in (table.name, *(key.name for key in table.unique_keys))),
         *before.indexes.changed_keys(made.indexes),

@@ -41,6 +41,7 @@ class DefinitionCompiler:
 
     row_functions: Callable[[Table, Catalog], RowFunctions]
     accepted_function: Callable[[Table, Catalog], Callable[..., Row]]
+    condition_function: Callable[[str, Catalog, Table], Callable[..., bool]]
     default_function: Callable[[Table, Catalog, int], Callable[[Any], Any]]
     change_function: Callable[..., Callable[..., Row]]
     index_function: Callable[[Table, IndexDef, Dictionary], IndexFunction]

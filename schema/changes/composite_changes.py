@@ -12,6 +12,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.alter_changes import drop_column
+from exdbsql.schema.changes.cascades import without_uses_of_type
 from exdbsql.schema.changes.comment_moves import moved_comments
 from exdbsql.schema.changes.routine_uses import Use, described, entries_with
 from exdbsql.schema.changes.type_rules import check_composite, in_use
@@ -128,7 +129,7 @@ def with_current_types(before: "Dictionary", made: "Dictionary", statement: ddl.
                 and before.tables[name].columns != made.tables[name].columns
             ):
                 made = replace(made, views=_with_listed_fields(before, made))
-    return replace(_refreshed(before, made, sorted(changed), renames, drops_attributes(statement)), version=version)
+    return replace(refreshed(before, made, sorted(changed), renames, drops_attributes(statement)), version=version)
 
 
 def _drops_field(before: "Dictionary", statement: ddl.DdlStatement, name: str) -> bool:
@@ -153,7 +154,7 @@ def _require_no_constructors(before: "Dictionary", made: "Dictionary", name: str
         wider = before.changed(
             tables=before.tables.set(name, replace(table, columns=(*table.columns, Column("", TEXT))))
         )
-    wider = _refreshed(before, wider, [name], {}, drops=True)
+    wider = refreshed(before, wider, [name], {}, drops=True)
     for part, key, _ in entries_with(made, ("type", name)):
         value = value_of(wider, part, key)
         for text in () if value is None else texts_of(part, value):
@@ -211,12 +212,13 @@ def _without_users(before: "Dictionary", made: "Dictionary", name: str, *, casca
             kept = tuple(member for member in one.members if not has_it(member.declared))
             made = made.changed(types=made.types.set(one.name, replace(one, members=kept)))
         else:
+            made = without_uses_of_type(made, one.name)
             made = made.changed(types=made.types.without([one.name]))
             made = _without_users(before, made, one.name, cascade=True)
     return made
 
 
-def _refreshed(
+def refreshed(
     before: "Dictionary", made: "Dictionary", names: list[str], renames: Mapping[str, str], drops: bool
 ) -> "Dictionary":
     """`made`, with the copies of types in the users of `names` replaced by the current definitions."""

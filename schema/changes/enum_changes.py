@@ -7,7 +7,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean, quote_text
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.comment_moves import renamed_comments
-from exdbsql.schema.changes.composite_changes import change_attributes, require_not_stored, with_attributes
+from exdbsql.schema.changes.composite_changes import change_attributes, refreshed, require_not_stored, with_attributes
 from exdbsql.schema.changes.label_literals import LabelLiterals
 from exdbsql.schema.changes.type_rules import (
     enum_of,
@@ -67,6 +67,7 @@ def alter_type(dictionary: "Dictionary", stmt: AlterType) -> "Dictionary":
 def with_renamed_literals(dictionary: "Dictionary", enum: SqlType, action: RenameLabel) -> "Dictionary":
     """The dictionary whose expressions and queries name the new label. The type does not have it yet."""
     with_both = _with_type(dictionary, enum, altered_type(enum, AddLabel(action.new_label)), None)
+    with_both = refreshed(dictionary, with_both, [enum.name], {}, drops=False)
     return LabelLiterals(dictionary, with_both, enum.name, action).rewritten()
 
 

@@ -45,16 +45,17 @@ class LabelLiterals:
     def rewritten(self) -> "Dictionary":
         """`before` with rewritten tables, indexes, views, routines and triggers."""
         before, type_name = self._before, self._type_name
-        users = {key for part, key in before.dependents(("type", type_name)) if part in ("tables", "views", "indexes")}
+        types = [("type", name) for name in (type_name, *before.structure.keys(("type", type_name), "types"))]
+        users = {key for part, key in before.dependents(*types) if part in ("tables", "views", "indexes")}
         tables = {name for name in users if name in before.tables}
         indexes = {name for name in users if name in before.indexes}
         indexes.update(index.name for name in tables for index in before.indexes_of(name))
         views = {name for name in users | views_reading(before, users) if name in before.views}
-        terms = [("type", type_name), *(("columns", name) for name in (*tables, *views))]
+        terms = [*types, *(("columns", name) for name in (*tables, *views))]
         code = {
             (part, key): with_texts(part, value, self._code)
             for part, key, value in entries_with(before, *terms)
-            if part in ("routines", "triggers")
+            if part in ("routines", "triggers", "types")
         }
         return replace(before, **with_entries(before, code)).changed(
             tables=before.tables.updated((name, self._table(before.tables[name])) for name in sorted(tables)),
@@ -82,7 +83,8 @@ class LabelLiterals:
 
     def _code(self, stored: StoredText) -> str:
         def bind(text: str, dictionary: "Dictionary") -> None:
-            resolver().called_routines(stored._replace(text=text), dictionary)
+            owner = dictionary.types[stored.owner.name] if stored.place.startswith("domain") else stored.owner
+            resolver().called_routines(stored._replace(text=text, owner=owner), dictionary)
 
         return self._text(stored.text, None, bind)
 

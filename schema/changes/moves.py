@@ -15,6 +15,7 @@ from exdbsql.schema.model.references import with_moved_names
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.row_types import relation_of, row_type_name
 from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.stored_texts import with_texts
 from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.table_rules import require_new_relation, with_constraint_names
 from exdbsql.schema.types.composite_types import Composite
@@ -106,7 +107,8 @@ class _Move:
             return array_of(self.type(one.element))
         is_row_type = isinstance(one, Composite) and one.source != "type"
         name = row_type_name(self.name(relation_of(one.name))) if is_row_type else self.name(one.name, "type")
-        return replace(with_parts(one, self.type), name=name)
+        made: SqlType = with_texts("types", one, lambda stored: self._text(one.name, stored.text))
+        return replace(with_parts(made, self.type), name=name)
 
     def _column(self, table: str, one: Column) -> Column:
         default, generated = self._text(table, one.default), self._text(table, one.generated)

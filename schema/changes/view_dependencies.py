@@ -151,9 +151,9 @@ def with_renamed_constants(
 
 
 def with_rewritten_users(dictionary: "Dictionary", name: str, rewrite: Rewrite) -> "Dictionary":
-    """The dictionary with new texts in the tables, indexes and views that may have a name in a cast or a constant."""
+    """The dictionary with new texts in the entries that may have a name in a cast or a constant."""
     entries: dict[Entry, Any] = {}
-    for part in ("tables", "indexes", "views"):  # Routines and triggers follow later.
+    for part in ("tables", "indexes", "views", "types"):  # Routines and triggers follow later.
         for key in sorted({key for word in ("name", "type") for key in dictionary.references.keys((word, name), part)}):
             old = value_of(dictionary, part, key)
             if (new := with_texts(part, old, rewrite)) != old:

@@ -6,9 +6,10 @@ from itertools import count
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import MAX_NAME_BYTES
 from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.changes.type_rules import enum_of, require_domain, type_missing
+from exdbsql.schema.changes.type_rules import require_domain, type_missing
 from exdbsql.schema.ddl.constraints import skip_expression, within
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
+from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.storage import accept_collation
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterDomain, AlterType, CreateDomain, RenameType
@@ -19,7 +20,8 @@ from exdbsql.schema.model.expressions import (
     referenced_types,
 )
 from exdbsql.schema.model.references import referenced_relations
-from exdbsql.schema.types.domain_types import Domain, DomainCheck
+from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
+from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import is_built_in, read_declared_type, unreserved_folder
 
@@ -28,10 +30,8 @@ def read_create_domain(reader: TokenReader) -> CreateDomain:
     """What follows CREATE DOMAIN."""
     name = read_relation_name(reader)
     reader.accept("as")
-    token, base = reader.peek(), read_declared_type(reader)
-    if isinstance(base, Domain) or enum_of(base) is not None:
-        raise reader.not_supported("a domain over an enum or a domain", at=token)
-    domain = Domain(name, base=base)
+    base, parent = base_and_domain(read_declared_type(reader))
+    domain = Domain(name, base=base, parent=parent, default=parent.default if parent else None)
     while reader.peek() is not None:
         if reader.accept("default"):
             domain = _with_default(reader, domain)
@@ -87,7 +87,7 @@ def _with_default(reader: TokenReader, domain: Domain) -> Domain:
     start, end = skip_expression(reader)
     with within(reader, start):
         default = default_expression(reader.slice(start, end), domain.base)
-    return replace(domain, default=default and _independent(reader, default))
+    return replace(domain, default=default and _independent(reader, domain, default))
 
 
 def _with_constraint(reader: TokenReader, domain: Domain) -> Domain:
@@ -101,14 +101,18 @@ def _with_constraint(reader: TokenReader, domain: Domain) -> Domain:
     start, end = reader.inside_parentheses()
     with within(reader, start):
         expression = check_expression(reader.slice(start, end), "", (VALUE,))
-    check = DomainCheck(name, _independent(reader, expression), not reader.accept("not", "valid"))
+    check = DomainCheck(name, _independent(reader, domain, expression), not reader.accept("not", "valid"))
     return replace(domain, checks=tuple(sorted((*domain.checks, check))))
 
 
-def _independent(reader: TokenReader, expression: str) -> str:
+def _independent(reader: TokenReader, domain: Domain, expression: str) -> str:
+    """The expression, which may name no user-defined types but those that the domain is made of."""
+    own = {one.name for one in user_types(domain.declared_base)}
+    if isinstance(reader, ResolvingReader):  # The statement is read again if a name is not the stored one.
+        own.update([bare_name(name) for name in own])
     types = (name for name in referenced_types(expression) if name in reader.types or not unreserved_folder(name))
-    if referenced_relations(expression) or not all(map(is_built_in, types)):
-        raise reader.not_supported("a sequence or a user-defined type in the definition of a domain")
+    if referenced_relations(expression) or not all(name in own or is_built_in(name) for name in types):
+        raise reader.not_supported("a sequence or an unrelated user-defined type in the definition of a domain")
     return expression
 
 

@@ -58,8 +58,9 @@ _SIGNS_OF_REFERENCES: Final = ("'", "$", "::", "cast", "CAST")
 
 def user_type(column: Column) -> SqlType | None:
     """The user-defined type of a column or of its elements."""
-    innermost = column.type.element or column.type
-    return column.domain or (innermost if is_user_defined(innermost) else None)
+    declared = column.domain or column.type
+    innermost = declared.element or declared
+    return innermost if is_user_defined(innermost) else None
 
 
 def key_term(table: str, columns: Iterable[str]) -> Term:
@@ -144,7 +145,7 @@ def declared_members(part: str, value: Any) -> Iterator[Member]:
     elif part == "types" and isinstance(value, Composite):
         typed = [(one.type, "field", one.name) for one in value.members if one.domain is None]
     elif part == "types" and isinstance(value, Domain):
-        typed = [(value.base, "domain", "")]
+        typed = [(value.declared_base, "domain", "")]
     for declared, place, name in typed:
         if not is_user_defined(kind := declared.element or declared):
             yield from _types(kind.name, value, place, name)

@@ -4,6 +4,7 @@ A column of a domain has the base type and refers to the domain. The engine enfo
 them as rules of the table (`expanded`).
 """
 
+from collections.abc import Iterator
 from typing import Final
 
 from exdbsql.schema.base.caches import text_cache
@@ -19,18 +20,18 @@ VALUE: Final = "value"
 """The name of the tested value in a domain's constraints."""
 FIELD_CHECK: Final = "exdbsql_check_fields"
 """The function that checks the fields of a composite value against their domains. It returns true or fails."""
+ELEMENT_CHECK: Final = "exdbsql_check_elements"
+"""Takes an array column and a condition in which that column stands for each element. It is false if a condition is.
+
+Without a condition, it fails for a NULL element.
+"""
 
 _over_column: Final = text_cache(1024)(with_renamed_column)
 
 
 def expanded(table: Table) -> Table:
     """An equivalent table without domains. A column's own default takes precedence."""
-    inherited = tuple(
-        Check(check.name, _over_column(check.expression, VALUE, column.name), check.is_valid)
-        for column in table.columns
-        if column.domain is not None
-        for check in column.domain.checks
-    )
+    inherited = tuple(check for one in table.columns if one.domain for check in _checks(one.domain, one.name))
     of_fields = (
         Check(FIELD_CHECK, f"{FIELD_CHECK}({quote_name(c.name)})") for c in table.columns if has_field_domains(c.type)
     )
@@ -40,13 +41,23 @@ def expanded(table: Table) -> Table:
     return table if is_same else replace(table, columns=columns, checks=inherited + table.checks)
 
 
+def _checks(domain: Domain, column: str) -> Iterator[Check]:
+    for one in domain.chain:
+        if isinstance(element := one.element, Domain):
+            if element.forbids_null:
+                yield Check(ELEMENT_CHECK, f"{ELEMENT_CHECK}({quote_name(column)})")
+            for check in _checks(element, column):
+                yield replace(check, expression=f"{ELEMENT_CHECK}({quote_name(column)}, {check.expression})")
+        yield from (Check(name, _over_column(text, VALUE, column), is_valid) for name, text, is_valid in one.checks)
+
+
 def expanded_column(column: Column) -> Column:
     """The column with the default and the NOT NULL of its domain."""
     domain = column.domain
     if domain is None:
         return column
     default = None if column.generated or column.identity else column.default or domain.default
-    return replace(column, domain=None, not_null=column.not_null or domain.not_null, default=default)
+    return replace(column, domain=None, not_null=column.not_null or domain.forbids_null, default=default)
 
 
 def as_table(domain: Domain) -> Table:
@@ -56,9 +67,11 @@ def as_table(domain: Domain) -> Table:
 
 def create_domain_sql(domain: Domain) -> str:
     """The CREATE DOMAIN statement."""
-    parts = [f"CREATE DOMAIN {domain} AS {stored_type_sql(domain.base)}"]
-    if domain.default is not None:
-        parts.append(f"DEFAULT {domain.default}")
+    parts = [f"CREATE DOMAIN {domain} AS {stored_type_sql(domain.declared_base)}"]
+    if domain.collation is not None:
+        parts.append(f"COLLATE {quote_name(domain.collation)}")
+    if domain.default is not None or (domain.parent and domain.parent.default):
+        parts.append(f"DEFAULT {domain.default or 'NULL'}")
     if domain.not_null:
         parts.append("NOT NULL")
     for name, expression, is_valid in domain.checks:

@@ -54,7 +54,7 @@ def routine_texts(routine: Routine) -> Iterator[str]:
 def _type_texts(kind: SqlType) -> Iterator[str]:
     yield from (str(field) for _, field in kind.attributes or ())
     if isinstance(kind, Domain):
-        yield from (str(kind.base), *(check.expression for check in kind.checks))
+        yield from (str(kind.declared_base), *(check.expression for check in kind.checks))
 
 
 def _names_in(text: str, path: SearchPath) -> Iterator[tuple[str, bool]]:

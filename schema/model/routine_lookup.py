@@ -28,7 +28,7 @@ def resolved_type(dictionary: "Dictionary", text: str) -> str:
         column = table.column(name)
         if (own := user_type(column)) is None:
             return stored_type_sql(column.type.unconstrained)
-        return user_type_text(own.name) + "[]" * (column.domain is None and column.type.is_array)
+        return user_type_text(own.name) + "[]" * (column.domain or column.type).is_array
     if (missing := missing_type(dictionary, text)) is not None:
         hint = did_you_mean(missing, (*dictionary.types, *dictionary.tables))
         raise ProgrammingError(f'type "{missing}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)

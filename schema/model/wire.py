@@ -28,7 +28,7 @@ from exdbsql.schema.model.table import (
     View,
 )
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
-from exdbsql.schema.types.nested_types import structure_from_wire, structure_to_wire
+from exdbsql.schema.types.nested_types import is_plain_domain, structure_from_wire, structure_to_wire
 from exdbsql.schema.types.sql_types import TEXT, SqlType, array_of, enum_type
 from exdbsql.schema.types.type_names import parse_declared_type, parse_type, stored_type_sql
 
@@ -60,9 +60,9 @@ def table_to_wire(table: Table) -> list[Any]:
 def type_to_wire(enum: SqlType) -> list[Any]:
     """name, labels of an enum type; or name, base type, NOT NULL, default, checks of a domain.
 
-    A type that is or contains a composite type is its structure alone.
+    Any other type, and a domain that contains another user-defined type, is its structure alone.
     """
-    if enum.is_composite or (isinstance(enum, Domain) and _has_structure(enum.base)):
+    if enum.is_composite or (isinstance(enum, Domain) and (_has_structure(enum.base) or not is_plain_domain(enum))):
         return [structure_to_wire(enum)]
     if isinstance(enum, Domain):
         return [enum.name, stored_type_sql(enum.base), enum.not_null, enum.default, list(map(list, enum.checks))]
@@ -70,7 +70,9 @@ def type_to_wire(enum: SqlType) -> list[Any]:
 
 
 def is_text_for_released_clients(t: SqlType) -> bool:
-    """Whether released clients lack a type, so that they get its values as text."""
+    """Whether released clients lack a type, so that they get its values as text or as those of its base."""
+    if isinstance(t, Domain) and not is_plain_domain(t):
+        return True
     base = base_and_domain(t)[0]
     inner = base.element or base
     return inner.is_composite or (not inner.is_enum and bool(listing("types", inner.name)))
@@ -81,6 +83,8 @@ def table_for_released_clients(table: Table) -> Table:
     columns = tuple(
         replace(one, type=array_of(TEXT) if one.type.is_array else TEXT, domain=None)
         if is_text_for_released_clients(one.type)
+        else replace(one, domain=None)
+        if one.domain and not is_plain_domain(one.domain)
         else one
         for one in table.columns
     )

@@ -5,7 +5,8 @@ from functools import partial
 from typing import NamedTuple
 
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.types.sql_types import SqlType, array_of
 
 
 class DomainCheck(NamedTuple):
@@ -18,12 +19,21 @@ class DomainCheck(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Domain(SqlType):
-    """A domain among the types of a dictionary. Columns and expressions have its `base` as their type."""
+    """A domain among the types of a dictionary. Columns and expressions have its `base` as their type.
+
+    An array of a domain is a `Domain` too. It has that domain as its `element`, and no constraints of its own.
+
+    Attributes:
+        base: the type of the values. It is never a domain.
+        parent: the domain over which this one is declared.
+    """
 
     base: SqlType
     not_null: bool = False
     default: str | None = None
     checks: tuple[DomainCheck, ...] = ()
+    parent: "Domain | None" = None
+    collation: str | None = None
 
     def __post_init__(self) -> None:
         for attribute in ("exact", "coerce", "parse", "format", "_guard"):
@@ -31,14 +41,34 @@ class Domain(SqlType):
 
     def __reduce__(self) -> tuple[object, ...]:
         make = partial(Domain, base=self.base, not_null=self.not_null, default=self.default, checks=self.checks)
-        return make, (self.name,)
+        return partial(make, parent=self.parent, element=self.element, collation=self.collation), (self.name,)
+
+    @property
+    def declared_base(self) -> SqlType:
+        """The type after AS."""
+        return self.parent or self.base
+
+    @property
+    def chain(self) -> "tuple[Domain, ...]":
+        """The domains whose constraints apply, in the order of their tests. This one is the last."""
+        return (*self.parent.chain, self) if self.parent else (self,)
+
+    @property
+    def forbids_null(self) -> bool:
+        """Whether a domain of the `chain` is NOT NULL."""
+        return any(one.not_null for one in self.chain)
+
+    def array_type(self) -> SqlType:
+        if self.base.is_array:
+            raise NotSupportedError(f"an array of domain {self} is not supported, because its values are arrays")
+        return Domain(f"{self.name}[]", element=self, base=array_of(self.base), collation=self.collation)
 
     @property
     def definition(self) -> None:
         """A domain may have the name of an extension's type."""
 
     def __str__(self) -> str:
-        return quote_name(self.name)
+        return quote_name(self.name) if self.element is None else f"{self.element}[]"
 
 
 def base_and_domain(declared: SqlType) -> tuple[SqlType, Domain | None]:

@@ -20,9 +20,8 @@ def is_user_defined(t: SqlType) -> bool:
 
 def parts_of(t: SqlType) -> list[SqlType]:
     """The declared types of a type's fields or of its base. An array is replaced by its element."""
-    found = (
-        [one.declared for one in t.members] if isinstance(t, Composite) else [t.base] if isinstance(t, Domain) else []
-    )
+    found = [one.declared for one in t.members] if isinstance(t, Composite) else []
+    found += [t.declared_base] if isinstance(t, Domain) else []
     return [one.element or one for one in found]
 
 
@@ -39,7 +38,8 @@ def user_types(t: SqlType) -> Iterator[SqlType]:
 def with_parts(t: SqlType, change: Callable[[SqlType], SqlType]) -> SqlType:
     """A composite type or a domain whose `parts_of` are changed."""
     if isinstance(t, Domain):
-        return replace(t, base=with_element(t.base, change))
+        base, parent = base_and_domain(with_element(t.declared_base, change))
+        return replace(t, base=base, parent=parent)
     if isinstance(t, Composite):
         members = (attribute(one.name, with_element(one.declared, change), one.collation) for one in t.members)
         return composite_type(t.name, members, t.source)
@@ -56,6 +56,13 @@ def attribute(name: str, declared: SqlType, collation: str | None = None) -> Att
     return Attribute(name, *base_and_domain(declared), collation)
 
 
+def is_plain_domain(domain: Domain) -> bool:
+    """Whether a domain is declared over a built-in or a composite type, without a collation."""
+    base = domain.base.element or domain.base
+    is_derived = domain.parent or domain.element or domain.collation
+    return not is_derived and (base.is_composite or not is_user_defined(base))
+
+
 def has_field_domains(t: SqlType) -> bool:
     """Whether a field at any depth has a domain."""
     if (t.element or t).attributes is None:
@@ -67,15 +74,15 @@ def converts_to(old: SqlType, new: SqlType) -> bool:
     """Whether every value of `old` is one of `new`, with NULL in added fields. Names may differ."""
     if old == new:
         return True
-    if isinstance(old, Domain) and isinstance(new, Domain):
+    if isinstance(old, Domain) and isinstance(new, Domain) and not (old.is_array or new.is_array):
         rules = ({one.not_null, False, *(check.expression for check in one.checks)} for one in (new, old))
-        return set.issubset(*rules) and converts_to(old.base, new.base)
+        return set.issubset(*rules) and converts_to(old.declared_base, new.declared_base)
     if isinstance(old, Composite) and isinstance(new, Composite):
         added = new.members[len(old.members) :]
         return (
             len(old.members) <= len(new.members)
             and all(converts_to(a.declared, b.declared) for a, b in zip(old.members, new.members, strict=False))
-            and not any(one.domain and (one.domain.not_null or one.domain.checks) for one in added)
+            and not any(rules.not_null or rules.checks for one in added if one.domain for rules in one.domain.chain)
         )
     if old.element is not None and new.element is not None:
         return converts_to(old.element, new.element)
@@ -89,7 +96,8 @@ def structure_to_wire(t: SqlType) -> Any:
     if t.element is not None:
         return ["array", structure_to_wire(t.element)]
     if isinstance(t, Domain):
-        return ["domain", t.name, structure_to_wire(t.base), t.not_null, t.default, list(map(list, t.checks))]
+        rules = t.not_null, t.default, list(map(list, t.checks))
+        return ["domain", t.name, structure_to_wire(t.declared_base), *rules, *filter(None, [t.collation])]
     if isinstance(t, Composite):
         return [t.source, t.name, [[one.name, structure_to_wire(one.declared), one.collation] for one in t.members]]
     return ["enum", t.name, list(t.labels or ())]
@@ -102,9 +110,11 @@ def structure_from_wire(packed: Any) -> SqlType:
             return parse_type(packed)
         case ["array", element]:
             return array_of(structure_from_wire(element))
-        case ["domain", str(name), base, bool(not_null), str() | None as default, checks]:
+        case ["domain", str(name), base, bool(not_null), str() | None as default, checks, *collation]:
             listed = tuple(DomainCheck(str(called), str(text), bool(is_valid)) for called, text, is_valid in checks)
-            return Domain(name, base=structure_from_wire(base), not_null=not_null, default=default, checks=listed)
+            base, parent = base_and_domain(structure_from_wire(base))
+            domain = Domain(name, base=base, parent=parent, not_null=not_null, default=default, checks=listed)
+            return replace(domain, collation=str(collation[0])) if collation else domain
         case ["type" | "table" | "view" as source, str(name), members]:
             made = (attribute(str(called), structure_from_wire(kind), collation) for called, kind, collation in members)
             return composite_type(name, made, source)

@@ -159,6 +159,10 @@ class SqlType:
         """
         return self._guard.format(v=variable) if self._guard is not None else None
 
+    def array_type(self) -> "SqlType":
+        """See `array_of`."""
+        return SqlType(f"{self.name}[]", element=self)
+
     @property
     def definition(self) -> TypeDefinition | None:
         """The entry in the registry; None for arrays and for the user's types."""
@@ -344,7 +348,7 @@ def numeric(precision: int, scale: int = 0) -> SqlType:
 
 def array_of(element: SqlType) -> SqlType:
     """``element[]``; for an array type itself, as the number of dimensions is no part of a type."""
-    return element if element.is_array else SqlType(f"{element.name}[]", element=element)
+    return element if element.is_array else element.array_type()
 
 
 def record_of(attributes: Iterable[tuple[str, SqlType]]) -> SqlType:

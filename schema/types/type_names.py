@@ -154,9 +154,8 @@ def read_declared_type(reader: TokenReader, further: Mapping[str, SqlType] = _NO
 
 
 def _array_type(reader: TokenReader, token: Token, found: SqlType) -> SqlType:
-    if isinstance(found, Domain):
-        raise reader.not_supported("an array of a domain", at=token, hint="Use a domain over an array.")
-    return array_of(found)
+    with reader.at(token):
+        return array_of(found)
 
 
 def user_array_element(parts: Sequence[str], types: Mapping[str, SqlType]) -> SqlType | None:

@@ -26,6 +26,7 @@ from exdbsql.engine.query.definitions.routine_resolution import (
 from exdbsql.engine.query.definitions.row_functions import (
     accepted_function,
     change_function,
+    condition_function,
     default_function,
     row_functions,
 )
@@ -43,6 +44,7 @@ from exdbsql.schema.changes.view_dependencies import ViewResolver
 COMPILER: Final = DefinitionCompiler(
     row_functions=row_functions,
     accepted_function=accepted_function,
+    condition_function=condition_function,
     default_function=default_function,
     change_function=change_function,
     index_function=index_function,

@@ -74,6 +74,8 @@ def _bound(
     context, node, value = stored_expression(text, dictionary, table, 1, "a definition")
     if place == "argument" and (kind := owner.arguments[int(member)].type) not in POLYMORPHIC:
         assigned(context, node, value, base_and_domain(routine_type(dictionary, kind))[0], "")
+    if place == "domain default":
+        assigned(context, node, value, owner.base, "")
     yield -len(_SELECT), node, context
 
 

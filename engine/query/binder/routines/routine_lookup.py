@@ -85,7 +85,8 @@ def _domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
     """The domain of a cast or a column. Other expressions only know its base type."""
     match arg.steps[-1] if isinstance(arg, Fold) else arg:
         case Call(name="domain", args=(_, Const(value=name), *_)):
-            return binder.context.dictionary.types.get(name)
+            found = binder.context.dictionary.types.get(name.removesuffix("[]"))
+            return array_of(found) if found and name.endswith("[]") else found
         case Column(rel=rel, index=index):
             for source in (source for scope in binder.scope.outwards() for source in scope.relations):
                 if source.rel == rel and source.table is not None and index < len(source.table.columns):

@@ -33,7 +33,7 @@ def _checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:
             Const(TEXT, False, check.name),
             rewrite(condition, lambda e: operand if isinstance(e, Column) else None),
         ]
-    template = f"in_domain({domain.not_null}, {', '.join(f'{{{i}}}' for i in range(len(args)))})"
+    template = f"in_domain({domain.forbids_null}, {', '.join(f'{{{i}}}' for i in range(len(args)))})"
     names = (("in_domain", _in_domain),)
     return Call(value.type, value.nullable, "domain", template, tuple(args), strict=False, names=names)
 
@@ -43,6 +43,6 @@ def _in_domain(not_null: bool, value: Any, domain: str, *checks: Any) -> Any:
         raise IntegrityError(f"domain {domain} does not allow null values", sqlstate=sqlstate.NOT_NULL_VIOLATION)
     for name, holds in zip(checks[::2], checks[1::2], strict=True):
         if holds is False:
-            message = f'value for domain {domain} violates check constraint "{name}"'
+            message = f'value for domain {domain.removesuffix("[]")} violates check constraint "{name}"'
             raise IntegrityError(message, sqlstate=sqlstate.CHECK_VIOLATION, constraint=name)
     return value

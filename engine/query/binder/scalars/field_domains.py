@@ -1,20 +1,24 @@
-"""Binds the checks of the domains that the fields of composite values have, at any depth."""
+"""Binds the checks of the domains of array elements, and of the fields of composite values at any depth."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.mvcc.definition_compiler import compiler
-from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import FIELD_CHECK, as_table
+from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK, as_table
+from exdbsql.schema.model.table import Check, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import has_field_domains, user_types
 from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.values.array import Array
@@ -30,7 +34,8 @@ def checked(dictionary: Dictionary, value: Expr) -> Expr:
     """`value` as an expression that fails if the domain of a field does not allow it."""
     if not has_field_domains(value.known_type):
         return value
-    domains = [one for one in user_types(value.known_type) if isinstance(one, Domain)]
+    composites = (one for one in user_types(value.known_type) if isinstance(one, Composite))
+    domains = {member.domain for one in composites for member in one.members if member.domain}
     tests = {one.name: compiler().accepted_function(as_table(one), Definitions(dictionary, {})) for one in domains}
     uses_session = any(
         compiler().check_is_volatile(dictionary, table, check)
@@ -75,4 +80,33 @@ def _column_check(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     return Call(BOOLEAN, False, "domain", template, args, strict=False)
 
 
-FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {FIELD_CHECK: _column_check}
+def _element_check(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """The condition is compiled as the check of a table whose only column is one element."""
+    context, array = binder.context, binder.bind(node.args[0]) if node.args else None
+    head = f"SELECT {ELEMENT_CHECK}({quote_name(array.name)}" if isinstance(array, Column) else ""
+    if not (isinstance(array, Column) and array.known_type.element and context.owner and context.text.startswith(head)):
+        raise context.error(node, f"function {ELEMENT_CHECK} does not exist", sqlstate.UNDEFINED_FUNCTION)
+    if len(node.args) == 1:
+        return Call(BOOLEAN, True, "domain", "no_nulls({0})", (array,), names=(("no_nulls", _require_no_nulls),))
+    source = binder.scope.relations[0].table
+    assert source is not None
+    column = replace(source.columns[array.index], type=array.known_type.element, domain=None)
+    table, condition = Table(0, source.name, TableKind.LOCAL, (column,)), context.text[len(head) + 1 : -1]
+    fails = compiler().condition_function(f"NOT ({condition})", Definitions(context.dictionary, {}), table)
+    uses_session = compiler().check_is_volatile(context.dictionary, table, Check("", condition))
+    template = "check_elements({0}, txn)" if uses_session else "check_elements({0})"
+    return Call(BOOLEAN, True, "domain", template, (array,), names=(("check_elements", partial(_all_pass, fails)),))
+
+
+def _all_pass(fails: Callable[..., bool], array: Array, transaction: object = None) -> bool:
+    return not any(fails((one,), transaction) for one in yielding(array.flat()))
+
+
+def _require_no_nulls(array: Array) -> bool:
+    if any(one is None for one in array.flat()):
+        message = "the domain of the array's elements does not allow null values"
+        raise IntegrityError(message, sqlstate=sqlstate.NOT_NULL_VIOLATION)
+    return True
+
+
+FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {FIELD_CHECK: _column_check, ELEMENT_CHECK: _element_check}
