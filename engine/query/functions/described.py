@@ -53,7 +53,10 @@ _SPECIAL_FORMS: Final = (
     *(Signature(name, (_ANY,), "integer", strict=False, variadic=True) for name in ("num_nulls", "num_nonnulls")),
     *(Signature(name, ("anyenum",), "anyenum", volatility="s", strict=False) for name in ("enum_first", "enum_last")),
     *(Signature("enum_range", ("anyenum",) * n, "anyarray", volatility="s", strict=False) for n in (1, 2)),
-    Signature("exdbsql_check_fields", (_ANY,), "boolean", strict=False, variadic=True),
+    *(
+        Signature(f"exdbsql_check_{of}", (_ANY,), "boolean", strict=False, variadic=True)
+        for of in ("fields", "elements")
+    ),
     *(Signature("date", (t,), "date", volatility="s") for t in ("timestamp without time zone", TIMESTAMPTZ.name)),
     *(Signature("position", (t, t), "integer") for t in ("text", "bytea")),
     *(
