@@ -52,7 +52,8 @@ Call(schema,is_sql_form,is_star,is_distinct,is_variadic,is_within_group,order,fi
 Collate ColumnDefinition(type) ColumnRef CommonTable Default DerivedTable Exists Field Frame FrameBound FunctionTable
 GroupingSet InList InQuery Index Into IsDistinct(is_symbol) IsJson IsNull IsTruth
 Join(on,using,is_natural,is_parenthesized,end)
-Like Logical NamedArgument NamedWindow Not Null Number Operator(in_catalog) Parameter Prefix Quantified(in_catalog) Row
+Like Logical NamedArgument NamedWindow Not Null Number Operator(in_catalog,name) Parameter Prefix(name)
+Quantified(in_catalog,name) Row
 Select(with_,order,limit,offset,with_ties,targets,is_distinct,distinct_on,into,from_,where,group,is_group_distinct,having,windows)
 SetOperation(with_,order,limit,offset,with_ties) SortKey Star String Subquery Subscript TableFunction TableRef(only)
 Target TypeName ValueKeyword(precision) Values(with_,order,limit,offset,with_ties,rows) When

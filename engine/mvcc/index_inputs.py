@@ -41,7 +41,7 @@ def is_functional(table: Table, definition: IndexDef) -> bool:
     return not all(
         isinstance(node, _TESTS + _OPERANDS)
         or (isinstance(node, nodes.String) and reads_no_zone)
-        or (isinstance(node, nodes.Operator) and node.op in _COMPARISONS)
+        or (isinstance(node, nodes.Operator) and node.op in _COMPARISONS and len(node.name) != 1)
         for node in found
     )
 

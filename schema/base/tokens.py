@@ -147,6 +147,11 @@ def tokenize(text: str) -> list[Token]:
     return tokens
 
 
+def is_operator_symbol(text: str) -> bool:
+    """Whether a text consists of the characters that the name of an operator may have."""
+    return bool(text) and OPERATOR_CHARACTERS.issuperset(text.replace("?", ""))
+
+
 def top_level(tokens: Iterable[Token]) -> Iterator[Token]:
     """The tokens after which no parenthesis or bracket is open."""
     depth = 0

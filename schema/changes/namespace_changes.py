@@ -108,7 +108,7 @@ def _drop_schemas(dictionary: "Dictionary", statement: ddl.DropSchema) -> "Dicti
     gone = [name for name in statement.names if name in dictionary.schemas or not statement.if_exists]
     for name in gone:
         dictionary.access.require_owner(statement.role, require_schema(dictionary, name))
-        members = [*members_of(dictionary, {name}), *(f"function {one}" for one in routines_in(dictionary, {name}))]
+        members = [*members_of(dictionary, {name}), *(one.description for one in routines_in(dictionary, {name}))]
         members += [f"extension {one}" for one in _extensions_in(dictionary, {name})]
         entries = _optional_entries(dictionary, "schema", {name})
         members += [described_entry(part, key) for part, key in entries if OPTIONAL_PARTS[part].drop]

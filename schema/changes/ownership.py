@@ -15,7 +15,6 @@ from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import (
     DATABASE,
     INITIAL_ACCESS,
-    ROUTINE_KINDS,
     VIEW_OPTIONS,
     Access,
     Acl,
@@ -216,7 +215,7 @@ def _changed_objects(before: "Dictionary", made: "Dictionary") -> Iterator[tuple
 
 def new_acl(access: Access, key: ObjectKey, owner: str) -> Acl:
     """The owner and the list of a new object, with the default privileges."""
-    kind = "table" if key.kind == "view" else "function" if key.kind in ROUTINE_KINDS else key.kind
+    kind = "table" if key.kind == "view" else "function" if key.kind in ("procedure", "aggregate") else key.kind
     scope = DefaultsKey(owner, kind, stored_schema(split_name(key.name)[0], ""))
     return Acl(owner, access.default_grants(scope) | access.default_grants(scope._replace(schema=schema_of(key.name))))
 

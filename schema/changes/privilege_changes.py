@@ -28,7 +28,6 @@ from exdbsql.schema.model.access import (
     INITIAL_ACCESS,
     PRIVILEGES,
     PUBLIC,
-    ROUTINE_KINDS,
     SUPERUSER,
     Access,
     Acl,
@@ -56,7 +55,11 @@ if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
 
-_ROUTINE_WORDS: Final = {"function": ("function", "aggregate"), "procedure": ("procedure",), "routine": ROUTINE_KINDS}
+_ROUTINE_WORDS: Final = {
+    "function": ("function", "aggregate"),
+    "procedure": ("procedure",),
+    "routine": ("function", "aggregate", "procedure"),
+}
 """The kinds of routines that a word of GRANT covers."""
 
 

@@ -63,6 +63,8 @@ def create_routine(dictionary: "Dictionary", statement: ddl.CreateRoutine) -> "D
             raise duplicate_function(routine)
         access.require_owner(role, routine.key)  # It has no list yet, so only a superuser passes.
     if (old := current(dictionary, routine)) is not None:
+        if routine.operation is not None:
+            raise ProgrammingError(f"operator {bare_name(old.name)} already exists", sqlstate=DUPLICATE_FUNCTION)
         if not statement.or_replace:
             raise duplicate_function(old)
         access.require_owner(role, old.key)
@@ -99,6 +101,9 @@ def alter_routine(dictionary: "Dictionary", statement: ddl.AlterRoutine) -> "Dic
         return dictionary if name == old.name else _renamed(dictionary, old, name, statement.role)
     if statement.new_name is not None:
         return _renamed(dictionary, old, statement.new_name, statement.role)
+    if old.operation is not None:
+        new = completed(replace(old, operation=replace(old.operation, **options)), dictionary)
+        return with_routines(dictionary, {old: new})
     _refuse_aggregate(old)
     if old.kind == "procedure" and options.keys() - {"is_security_definer"}:
         raise ProgrammingError("invalid attribute in procedure definition", sqlstate=INVALID_DEFINITION)

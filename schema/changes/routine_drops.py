@@ -25,7 +25,7 @@ def without_routines(dictionary: "Dictionary", routines: Iterable[Routine], *, c
     if not gone:
         return dictionary
     if not cascade:
-        uses = {f"function {one}": [use for use in uses_of(dictionary, one) if use.owner not in gone] for one in gone}
+        uses = {one.description: [use for use in uses_of(dictionary, one) if use.owner not in gone] for one in gone}
         require_unused(dictionary, uses)
     others = all_uses(dictionary, gone) if cascade else []
     gone += [use.owner for use in others if isinstance(use.owner, Routine)]
@@ -40,7 +40,7 @@ def without_owned_routines(dictionary: "Dictionary", owned: Collection[ObjectKey
     gone = [one for name in names for one in dictionary.routines[name] if one.key in owned]
     going = {key.name for key in owned}
     if not cascade:
-        uses = {f"function {one}": [u for u in uses_of(dictionary, one) if _holder(u) not in going] for one in gone}
+        uses = {one.description: [u for u in uses_of(dictionary, one) if _holder(u) not in going] for one in gone}
         require_unused(dictionary, uses)
     return without_routines(dictionary, gone, cascade=True)
 

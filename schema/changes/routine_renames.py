@@ -59,7 +59,9 @@ def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, st
             if len(new_names) > 1:
                 raise _unclear(dictionary, text, f"cannot rename function {found[0]}")
             if new_name := next(iter(new_names), None):
-                edits[call.start, call.end] = call_name(new_name)
+                edits[call.start, call.end] = (
+                    f"operator({quote_name(new_name)})" if call.is_operator else call_name(new_name)
+                )
                 old_name = bare_name(found[0].name)
                 if old_name != bare_name(new_name) and (at := implied_label(text.text, call)) is not None:
                     edits[at, at] = f" AS {quote_name(old_name)}"
@@ -95,6 +97,8 @@ def _with_support(dictionary: "Dictionary", routine: Routine, renamed: Mapping[R
     fields: dict[str, Any] = {
         field: renamed[one] for field, one in support_functions(dictionary, routine).items() if one in renamed
     }
+    if routine.operation is not None:
+        return replace(routine, operation=replace(routine.operation, **fields))
     return replace(routine, aggregation=replace(routine.aggregation, **fields)) if routine.aggregation else routine
 
 
@@ -116,7 +120,7 @@ def with_same_calls(before: "Dictionary", made: "Dictionary", routine: Routine) 
         former = called(before, text, (routine.name,)) if text.owner != routine else {}
         for call, found in called(made, text, (routine.name,)).items() if former else ():
             if routine in found and former[call]:
-                raise _unclear(before, text, f"cannot create function {routine}")
+                raise _unclear(before, text, f"cannot create {routine.description}")
             if routine in found and len(call.parts) == 1 and resolver().is_built_in_function(bare_name(routine.name)):
                 edits[call.start, call.end] = f"pg_catalog.{quote_name(bare_name(routine.name))}"
         return replaced(text.text, edits)

@@ -19,7 +19,7 @@ from exdbsql.schema.model.routine_types import (
     shown_type,
     user_type_name,
 )
-from exdbsql.schema.model.routines import INVALID_DEFINITION, Aggregation, Routine
+from exdbsql.schema.model.routines import INVALID_DEFINITION, Aggregation, Operation, Routine
 from exdbsql.schema.types.type_names import parse_type
 
 if TYPE_CHECKING:
@@ -39,6 +39,8 @@ def completed(routine: Routine, dictionary: "Dictionary") -> Routine:
     routine = replace(routine, arguments=arguments)
     _check_order(routine)
     _check_names(routine)
+    if routine.operation is not None:
+        return _completed_operator(routine, routine.operation, dictionary)
     if routine.aggregation is None:
         routine = replace(
             routine, result=_result(routine, routine.result and resolved_type(dictionary, routine.result))
@@ -47,6 +49,25 @@ def completed(routine: Routine, dictionary: "Dictionary") -> Routine:
         return routine
     options = replace(routine.aggregation, state_type=resolved_type(dictionary, routine.aggregation.state_type))
     return _completed_aggregate(replace(routine, aggregation=options), options, dictionary)
+
+
+def _completed_operator(routine: Routine, options: Operation, dictionary: "Dictionary") -> Routine:
+    name, types = support_calls(routine)["function"]
+    function = support_functions(dictionary, routine).get("function")
+    if name in dictionary.routines and (function is None or function.signature != routine.signature):
+        message = f"function {bare_name(name)}({', '.join(map(shown_type, types))}) does not exist"
+        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_FUNCTION)
+    if function is not None and (function.is_temporary or function.returns_set):
+        raise NotSupportedError("an operator with a temporary or set-returning function is not supported")
+    result = function.result if function else _support_result(dictionary, None, name, types)
+    has_join_options = options.join or options.hashes or options.merges
+    if len(types) == 1 and (options.commutator or has_join_options):
+        raise invalid("only binary operators can have COMMUTATOR, JOIN, HASHES or MERGES")
+    if result != "boolean" and (options.negator or options.restrict or has_join_options):
+        raise invalid("only boolean operators can have NEGATOR, RESTRICT, JOIN, HASHES or MERGES")
+    if options.negator == bare_name(routine.name):
+        raise invalid("operator cannot be its own negator or sort operator")
+    return replace(routine, result=result)
 
 
 def _completed_aggregate(routine: Routine, options: Aggregation, dictionary: "Dictionary") -> Routine:

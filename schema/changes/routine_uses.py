@@ -32,7 +32,7 @@ def described(dictionary: "Dictionary", use: Use) -> str:
     """The dependent object as PostgreSQL's messages name it."""
     owner, place, member = use
     if isinstance(owner, Routine):
-        return f"function {owner}"
+        return owner.description
     if isinstance(owner, Trigger):
         return f"trigger {owner.name} on {dictionary.kind_of_relation(owner.relation).lower()} {owner.relation}"
     return {

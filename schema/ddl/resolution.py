@@ -10,6 +10,7 @@ from exdbsql.schema.base.statements import split_tokens
 from exdbsql.schema.base.tokens import Token, TokenKind, closing_token, scan, tokenize
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.ddl.constraints import within
+from exdbsql.schema.ddl.operator_resolution import operator_edits
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.model.ddl_statements import DdlStatement
@@ -51,6 +52,8 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
             reader.resolve(reference.shifted(start))
         for call in calls_in(text[start:end]):
             reader.resolve_call(call, start)
+    if names.has_operators:
+        reader.replacements |= operator_edits(text, reader.slices, reader.replacements, names)
     return replaced(text, reader.replacements), None if reader.replacements else statement
 
 

@@ -34,7 +34,7 @@ from exdbsql.schema.sqlstate import (
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import invisible_type, names_folder_type, unreserved_folder
 
-_CODE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "trigger")
+_CODE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator", "trigger")
 _KINDS: Final = (
     *("table", "view", "sequence", "index", "type", "domain", "schema", "database", "column", "constraint"),
     *_CODE_KINDS,
@@ -68,6 +68,11 @@ class ResolvingReader(TokenReader):
         """Replace the name in a call, so that it does not depend on the search path."""
         names, span = self._names, (offset + call.start, offset + call.end)
         known = names.dictionary.routines
+        if call.is_operator:  # The name is a stored one, but the role must be able to reach it.
+            names.candidates((PUBLIC_SCHEMA, *call.parts))
+            if not names.in_database(call.parts[0]):
+                raise self.not_supported("an operator of another database")
+            return
         if found := [
             one for one in names.routines(call.parts) if one.takes(call.arguments) and not self._is_hidden(one, call)
         ]:

@@ -3,7 +3,8 @@
 from typing import Final, cast
 
 from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS, quote_name
-from exdbsql.schema.base.tokens import TokenKind
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.tokens import TokenKind, is_operator_symbol
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.model.canonical import canonical_text
@@ -19,7 +20,7 @@ from exdbsql.schema.types.type_names import (
     stored_type_sql,
 )
 
-ROUTINE_KINDS: Final = ("function", "procedure", "routine", "aggregate")
+ROUTINE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator")
 _SECOND_WORDS: Final = ("precision", "varying", "with", "without", "array", "default", "order")
 """Words after which the preceding word is a type, and not the name of an argument."""
 
@@ -29,6 +30,35 @@ def read_function_parts(reader: TokenReader) -> tuple[tuple[str, ...], int, int]
     start = reader.offset
     word = reader.accept_one_of(*FUNCTION_NAME_WORDS)
     return (word.value,) if word else reader.dotted_name("a function name"), start, reader.previous_end()
+
+
+def read_operator_parts(reader: TokenReader) -> tuple[tuple[str, ...], int, int]:
+    """Like `read_function_parts`, for ``[schema.]symbol`` or the quoted stored name of an operator."""
+    start, schema = reader.offset, []
+    if (dot := reader.peek(1)) is not None and dot.is_symbol("."):
+        schema.append(reader.name("a schema name"))
+        reader.take()
+    elif word := reader.accept_one_of("class", "family"):
+        raise reader.not_supported(f"OPERATOR {word.value.upper()}", at=word)
+    symbol = ""
+    while (token := reader.peek()) and is_operator_symbol(bare_name(token.value)):
+        if symbol and token.start != reader.previous_end():
+            break
+        symbol += reader.take().value
+    if symbol in ("", "=>"):
+        raise reader.syntax_error(expected="an operator")
+    return (*schema, "<>" if symbol == "!=" else symbol), start, reader.previous_end()
+
+
+def _read_operands(reader: TokenReader) -> tuple[Argument, ...]:
+    reader.expect_symbol("(")
+    types = [] if reader.accept("none") else [read_type_text(reader)]
+    reader.expect_symbol(",")
+    if reader.next_is("none"):
+        raise reader.syntax_error(hint="Postfix operators do not exist.")
+    types.append(read_type_text(reader))
+    reader.expect_symbol(")")
+    return tuple(Argument("", one) for one in types)
 
 
 def stored_routine(
@@ -42,6 +72,9 @@ def stored_routine(
 
 def read_routine_name(reader: TokenReader, kind: str) -> RoutineName:
     """Consume the name of an existing routine, with or without its arguments."""
+    if kind == "operator":
+        written, wanted = read_operator_parts(reader), RoutineName(kind, "", _read_operands(reader))
+        return wanted._replace(name=stored_routine(reader, written, wanted))
     written = read_function_parts(reader)
     has_list = kind == "aggregate" or reader.next_is_symbol("(")
     arguments, has_modes = read_arguments(reader, is_aggregate=kind == "aggregate") if has_list else (None, False)

@@ -13,6 +13,7 @@ from exdbsql.schema.ddl.aggregates import read_aggregate
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_if_exists
 from exdbsql.schema.ddl.namespaces import read_setting_value
+from exdbsql.schema.ddl.operators import read_alter_operator, read_create_operator
 from exdbsql.schema.ddl.routine_names import (
     ROUTINE_KINDS,
     read_arguments,
@@ -49,6 +50,14 @@ _OTHER_LANGUAGES: Final = ("c", "internal", "plperl", "plpython", "pltcl", "plv8
 
 def read_routine_statement(reader: TokenReader) -> DdlStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
+    if any(
+        reader.next_is(verb, "operator", word) for verb in ("create", "alter", "drop") for word in ("class", "family")
+    ):
+        return None
+    if reader.accept("create", "operator"):
+        return CreateRoutine(read_create_operator(reader))
+    if reader.accept("alter", "operator"):
+        return read_alter_operator(reader)
     for modifiers in (("or", "replace"), ()):
         if reader.accept("create", *modifiers, "aggregate"):
             return CreateRoutine(read_aggregate(reader), bool(modifiers))

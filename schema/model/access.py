@@ -26,7 +26,7 @@ SUPERUSER: Final = "exdb"
 PUBLIC: Final = "public"
 """The grantee that stands for every role. No role can have this name."""
 
-ROUTINE_KINDS: Final = ("function", "procedure", "aggregate")
+ROUTINE_KINDS: Final = ("function", "procedure", "aggregate", "operator")
 SIGNATURE_SEPARATOR: Final = "\x00"
 """In the key of a routine, stands between its stored name and its signature. No name contains it."""
 

@@ -12,7 +12,8 @@
 | ``("routine", n)`` | the overloads of a name, apart from their bodies, or that there are none |
 | ``(part, *key)`` | an entry of an optional part (:mod:`exdbsql.schema.model.optional_parts`) |
 
-The terms "id", "key name", "constraint name", "parent", "materialized", "indexed calls", "all fields", "partition of" and
+The terms "id", "key name", "constraint name", "parent", "materialized", "operator",
+"indexed calls", "all fields", "partition of" and
 "default of" only serve to find entries.
 
 `structural_terms` reads the fields of a definition. `textual_terms` parses its SQL text, so a delta carries its result.
@@ -187,10 +188,10 @@ def _type_terms(declared: Iterable[SqlType]) -> Iterator[Term]:
 
 def _routine_terms(routine: Routine) -> Iterator[Term]:
     yield from ((word, name) for name in filter(None, map(user_type_name, routine.types)) for word in ("type", "name"))
-    if (options := routine.aggregation) is not None:
-        for name in filter(None, (options.transition, options.final, options.combine)):
-            yield "routine", name
-            yield from (_extension_term(routine.name, one.name) for one in providers(name))
+    yield from [("operator",)] * (routine.operation is not None)
+    for name in routine.support_names:
+        yield "routine", name
+        yield from (_extension_term(routine.name, one.name) for one in providers(name))
 
 
 def _comment_terms(key: CommentKey) -> Iterator[Term]:

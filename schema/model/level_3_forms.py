@@ -25,6 +25,7 @@ def level_3_forms(before: "Dictionary", made: "Dictionary") -> Iterator[str]:
         elif part == "tables":
             declared = [one.domain for one in new.columns]
         elif part == "routines":
+            yield from (one.description for one in new if one.operation)
             arrays = (user_type_name(text) or "" for one in new for text in one.types if text.endswith("[]"))
             yield from (f"type {name}[]" for name in arrays if isinstance(made.types.get(name), Domain))
         yield from (f"type {one.name}" for one in declared if isinstance(one, Domain) and not is_plain_domain(one))

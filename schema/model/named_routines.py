@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name, stored_name
-from exdbsql.schema.base.tokens import TokenKind, scan
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name, stored_name
+from exdbsql.schema.base.tokens import TokenKind, is_operator_symbol, scan
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import SearchPath, split_identifiers
 from exdbsql.schema.types.domain_types import Domain
@@ -46,6 +47,8 @@ def routine_texts(routine: Routine) -> Iterator[str]:
     """The texts of a definition that can contain names."""
     yield from (routine.body, routine.result)
     yield from (text for one in routine.arguments for text in (one.type, one.default or ""))
+    if routine.operation is not None:
+        yield f"{quote_name(routine.operation.function)}("
     if (options := routine.aggregation) is not None:
         yield options.state_type
         yield from ('"' + name.replace('"', '""') + '"(' for name in (options.transition, options.final) if name)
@@ -61,7 +64,12 @@ def _names_in(text: str, path: SearchPath) -> Iterator[tuple[str, bool]]:
     """The stored names that the identifiers of a text may mean, each with whether a parenthesis follows."""
     tokens = list(scan(text))
     for at, token in enumerate(tokens):
-        if token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME):
+        if token.kind is not TokenKind.STRING and is_operator_symbol(bare_name(token.value)):
+            symbols = ("?", "?|", "?&", "@?") if token.value == "?" else ("<>" if token.value == "!=" else token.value,)
+            schemas = (tokens[at - 2].value,) if at > 1 and tokens[at - 1].is_symbol(".") else path.schemas
+            yield token.value, True
+            yield from ((stored_name(path.database, schema, one), True) for schema in schemas for one in symbols)
+        elif token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME):
             is_called = at + 1 < len(tokens) and tokens[at + 1].is_symbol("(")
             schemas = (tokens[at - 2].value,) if at > 1 and tokens[at - 1].is_symbol(".") else path.schemas
             yield token.value, is_called

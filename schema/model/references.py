@@ -10,7 +10,7 @@ from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SC
 from exdbsql.schema.base.tokens import Token, TokenKind, scan
 from exdbsql.schema.model.extensions import providers, with_shown_members
 from exdbsql.schema.model.queries import table_nodes
-from exdbsql.schema.model.search_path import STORED_PATH, Names, split_identifiers
+from exdbsql.schema.model.search_path import STORED_PATH, Names, shown_operator, split_identifiers
 from exdbsql.schema.model.stored_calls import Call, calls_in, trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all, walk
@@ -202,7 +202,9 @@ def shown_text(text: str, names: Names) -> str:
     )
     calls = ((call, call.stored(names.path.database)) for call in (calls_in(text) if known.routines else ()))
     routines = {
-        (call.start, call.end): names.shown_routine(stored, qualified=len(call.parts) > 1)
+        (call.start, call.end): f"OPERATOR({shown_operator(stored)})"
+        if call.is_operator
+        else names.shown_routine(stored, qualified=len(call.parts) > 1)
         for call, stored in calls
         if stored in known.routines
     }

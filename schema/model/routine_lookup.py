@@ -43,7 +43,8 @@ def missing_type(dictionary: "Dictionary", text: str) -> str | None:
 
 def matching(dictionary: "Dictionary", wanted: RoutineName) -> list[Routine]:
     """The routines that a name may mean. The list of a procedure may include its outputs if it has no modes."""
-    overloads = dictionary.routines.get(wanted.name, ())
+    named = dictionary.routines.get(wanted.name, ())
+    overloads = [one for one in named if (one.kind == "operator") == (wanted.kind == "operator")]
     if wanted.arguments is None:
         kinds = {"function": ("function", "aggregate"), "procedure": ("procedure",)}.get(wanted.kind)
         return [one for one in overloads if kinds is None or one.kind in kinds]
@@ -59,7 +60,9 @@ def matching(dictionary: "Dictionary", wanted: RoutineName) -> list[Routine]:
 
 
 def support_calls(routine: Routine) -> dict[str, tuple[str, tuple[str, ...]]]:
-    """The name and the argument types of each function of an aggregate, by the field of `Aggregation`."""
+    """The name and the argument types of each function of an aggregate or an operator, by the field that names it."""
+    if routine.operation is not None:
+        return {"function": (routine.operation.function, tuple(one.type for one in routine.inputs))}
     if (options := routine.aggregation) is None:
         return {}
     state, inputs = options.state_type, tuple(one.type for one in routine.inputs)
@@ -72,7 +75,7 @@ def support_calls(routine: Routine) -> dict[str, tuple[str, tuple[str, ...]]]:
 
 
 def support_functions(dictionary: "Dictionary", routine: Routine) -> dict[str, Routine]:
-    """Those functions of an aggregate that are routines. An exact match comes before a polymorphic one."""
+    """Those of `support_calls` that are routines. An exact match comes before a polymorphic one."""
     found = {}
     for field, (name, types) in support_calls(routine).items():
         functions = [one for one in dictionary.routines.get(name, ()) if one.kind == "function"]

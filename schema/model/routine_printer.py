@@ -5,7 +5,7 @@ from itertools import count
 
 from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_text
 from exdbsql.schema.base.stored_names import SEPARATOR
-from exdbsql.schema.model.routines import Aggregation, Argument, Routine
+from exdbsql.schema.model.routines import Aggregation, Argument, Operation, Routine
 from exdbsql.schema.model.search_path import split_identifiers
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import Trigger
@@ -23,6 +23,7 @@ def quoted_body(text: str) -> str:
 def routine_name_sql(routine: Routine) -> str:
     """The kind, the name and the input types, as ALTER and COMMENT take them."""
     types = ", ".join(f"IN {one.type}" if routine.kind == "procedure" else one.type for one in routine.inputs)
+    types = "NONE, " * (routine.kind == "operator" and len(routine.inputs) == 1) + types
     return f"{routine.kind.upper()} {quote_name(routine.name)}({types or '*' * (routine.kind == 'aggregate')})"
 
 
@@ -33,9 +34,11 @@ def _argument(one: Argument) -> str:
 
 
 def create_routine_sql(routine: Routine, *, or_replace: bool = False) -> str:
-    """CREATE FUNCTION, PROCEDURE or AGGREGATE."""
+    """CREATE FUNCTION, PROCEDURE, AGGREGATE or OPERATOR."""
     arguments = ", ".join(_argument(one) for one in routine.arguments if one.mode != "table")
     head = f"CREATE {'OR REPLACE ' * or_replace}{routine.kind.upper()} {quote_name(routine.name)}"
+    if routine.operation is not None:
+        return f"{head} ({', '.join(_operator_options(routine, routine.operation))})"
     if routine.aggregation is not None:
         return f"{head}({arguments or '*'}) ({', '.join(_aggregate_options(routine, routine.aggregation))})"
     if columns := ", ".join(_argument(one) for one in routine.arguments if one.mode == "table"):
@@ -80,6 +83,19 @@ def _aggregate_options(routine: Routine, options: Aggregation) -> Iterator[str]:
         "PARALLEL": routine.parallel != "unsafe" and routine.parallel,
     }
     return (f"{name} = {value}" for name, value in values.items() if value)
+
+
+def _operator_options(routine: Routine, options: Operation) -> Iterator[str]:
+    values = {
+        "FUNCTION": quote_name(options.function),
+        "LEFTARG": len(routine.arguments) == 2 and routine.arguments[0].type,
+        "RIGHTARG": routine.arguments[-1].type,
+        **{
+            name.upper(): getattr(options, name)
+            for name in ("commutator", "negator", "restrict", "join", "hashes", "merges")
+        },
+    }
+    return (name if value is True else f"{name} = {value}" for name, value in values.items() if value)
 
 
 def routine_comment_sql(routine: Routine) -> list[str]:

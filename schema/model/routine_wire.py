@@ -3,7 +3,7 @@
 from dataclasses import fields, is_dataclass
 from typing import Any
 
-from exdbsql.schema.model.routines import Aggregation, Argument, Routine
+from exdbsql.schema.model.routines import Aggregation, Argument, Operation, Routine
 from exdbsql.schema.model.triggers import Trigger
 
 
@@ -31,6 +31,7 @@ def routines_from_wire(packed: Any) -> tuple[Routine, ...]:
     for one in found:
         one["arguments"] = tuple(Argument(**argument) for argument in one.get("arguments", ()))
         one["aggregation"] = Aggregation(**one["aggregation"]) if "aggregation" in one else None
+        one["operation"] = Operation(**one["operation"]) if "operation" in one else None
     return tuple(Routine(**one) for one in found)
 
 

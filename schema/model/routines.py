@@ -1,4 +1,4 @@
-"""Definitions of functions, procedures and aggregates."""
+"""Definitions of functions, procedures, aggregates and operators."""
 
 from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
@@ -9,6 +9,16 @@ from exdbsql.schema.model.access import SIGNATURE_SEPARATOR, ObjectKey
 from exdbsql.schema.model.routine_types import shown_type
 
 INVALID_DEFINITION: Final = "42P13"
+
+_ESTIMATES: Final = (
+    *("eq", "neq", "scalarlt", "scalarle", "scalargt", "scalarge", "cont", "arraycont", "area", "position", "matching"),
+    *("like", "nlike", "iclike", "icnlike", "regexeq", "regexne", "icregexeq", "icregexne", "network", "prefix"),
+)
+ESTIMATORS: Final = {
+    "restrict": tuple(f"{name}sel" for name in (*_ESTIMATES, "range")),
+    "join": tuple(f"{name}joinsel" for name in _ESTIMATES),
+}
+"""PostgreSQL's functions that an operator may name for the selectivity of a filter and of a join."""
 
 Mode = Literal["in", "out", "inout", "variadic", "table"]
 Volatility = Literal["immutable", "stable", "volatile"]
@@ -48,8 +58,21 @@ class Aggregation:
 
 
 @dataclass(frozen=True, slots=True)
+class Operation:
+    """The options of CREATE OPERATOR. `function` is as in `Aggregation`. The other options only permit optimizations."""
+
+    function: str
+    commutator: str | None = None
+    negator: str | None = None
+    restrict: str | None = None
+    join: str | None = None
+    hashes: bool = False
+    merges: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Routine:
-    """A function, procedure or aggregate.
+    """A function, procedure, aggregate or operator. The own name of an operator is its symbol.
 
     Attributes:
         name: the stored name. Overloads share it.
@@ -61,7 +84,7 @@ class Routine:
     """
 
     name: str
-    kind: Literal["function", "procedure", "aggregate"] = "function"
+    kind: Literal["function", "procedure", "aggregate", "operator"] = "function"
     arguments: tuple[Argument, ...] = ()
     result: str = "void"
     returns_set: bool = False
@@ -78,12 +101,21 @@ class Routine:
     settings: tuple[tuple[str, str], ...] = ()
     aggregation: Aggregation | None = None
     comment: str | None = None
+    operation: Operation | None = None
 
     def __str__(self) -> str:
         """The name and the input types, as messages give them."""
         _, schema, name = split_name(self.name)
         prefix = "" if schema == "public" else f"{quote_name(schema)}."
-        return f"{prefix}{quote_name(name)}({','.join(shown_type(one.type) for one in self.inputs)})"
+        types = [shown_type(one.type) for one in self.inputs]
+        if self.operation is not None:
+            return f"{prefix}{name}({','.join(['NONE', *types][-2:])})"
+        return f"{prefix}{quote_name(name)}({','.join(types)})"
+
+    @property
+    def description(self) -> str:
+        """The routine as messages about dependencies name it."""
+        return f"{'operator' if self.operation else 'function'} {self}"
 
     def takes(self, count: int) -> bool:
         """Whether a call may have this number of arguments."""
@@ -101,6 +133,13 @@ class Routine:
         """All types that the definition declares."""
         state = () if self.aggregation is None else (self.aggregation.state_type,)
         return (*(one.type for one in self.arguments), self.result, *state)
+
+    @property
+    def support_names(self) -> list[str]:
+        """The functions of an aggregate or an operator."""
+        if (options := self.aggregation) is not None:
+            return list(filter(None, (options.transition, options.final, options.combine)))
+        return [self.operation.function] if self.operation else []
 
     @property
     def key(self) -> ObjectKey:
@@ -127,7 +166,7 @@ class RoutineName(NamedTuple):
     """How DDL names an existing routine.
 
     Attributes:
-        kind: the word in the statement: function, procedure, aggregate or routine.
+        kind: the word in the statement: function, procedure, aggregate, routine or operator.
         arguments: None without a list.
         has_modes: whether the list has a word such as IN or OUT.
     """

@@ -39,6 +39,7 @@ if TYPE_CHECKING:
 
 _QUOTED_STORED: Final = re.compile("""'"(\x01(?:[^"]|"")*)"'|(?:public\\.)?"(\x01(?:[^"]|"")*)\"""")
 """A stored name inside a string, as nextval takes it, or as an identifier."""
+_STORED_OPERATOR: Final = re.compile(r'\b(OPERATOR |operator\()"((?:[^"]|"")*[-+*/<>=~!@#%^&|`?])"')
 
 
 class SearchPath(NamedTuple):
@@ -50,6 +51,7 @@ class SearchPath(NamedTuple):
         user: the current role.
         default_database: the name by which clients know the default database.
         is_stored: whether the text is a stored definition, which may belong to any database.
+        finds_operators: whether a symbol may mean a user-defined operator. Stored text uses their stored names.
     """
 
     database: str = ""
@@ -57,10 +59,11 @@ class SearchPath(NamedTuple):
     user: str = SUPERUSER
     default_database: str = ""
     is_stored: bool = False
+    finds_operators: bool = True
 
 
 DEFAULT_PATH: Final = SearchPath()
-STORED_PATH: Final = SearchPath(schemas=(PUBLIC_SCHEMA,), is_stored=True)
+STORED_PATH: Final = SearchPath(schemas=(PUBLIC_SCHEMA,), is_stored=True, finds_operators=False)
 
 looked_up: Final[ContextVar[set[str] | None]] = ContextVar("looked_up", default=None)
 """While a statement is planned, collects the stored names on which its meaning depends."""
@@ -89,6 +92,12 @@ def split_identifiers(text: str, separator: str = ".") -> tuple[str, ...]:
     """The identifiers in a string such as ``'app."Order"'``. Unquoted ones are folded, and long ones truncated."""
     found = re.findall(rf'\s*(?:"((?:[^"]|"")*)"\s*|([^{separator}]*))[{separator}]', text + separator)
     return tuple(truncate_name(quoted.replace('""', '"') or fold(plain.strip())) for quoted, plain in found)
+
+
+def shown_operator(stored: str) -> str:
+    """``schema.symbol``. Without its schema, an operator would have another precedence."""
+    _, schema, symbol = split_name(stored)
+    return f"{quote_name(schema)}.{symbol}"
 
 
 def missing_schema(name: str) -> ProgrammingError:
@@ -237,8 +246,19 @@ class Names:
         found: dict[str, Routine] = {}
         for name in self.candidates(parts):
             for routine in self.dictionary.routines.get(name, ()):
-                found.setdefault(routine.signature, routine)
+                if routine.operation is None:
+                    found.setdefault(routine.signature, routine)
         return list(found.values())
+
+    @cached_property
+    def has_operators(self) -> bool:
+        """Whether any database has a user-defined operator."""
+        return bool(self.dictionary.routines and self.dictionary.structure.entries.get(("operator",)))
+
+    def operators(self, parts: Sequence[str]) -> list[tuple[int, Routine]]:
+        """The operators that ``[schema.]symbol`` may mean, each with the position of its schema in the path."""
+        known, stored = self.dictionary.routines, self.candidates(parts) if self.has_operators else ()
+        return [(rank, one) for rank, name in enumerate(stored) for one in known.get(name, ()) if one.operation]
 
     def shown_routine(self, stored: str, *, qualified: bool = False) -> str:
         """A routine's name as SQL text, qualified unless the path finds that name first in its schema."""
@@ -319,11 +339,16 @@ class Names:
                 return quote_text(self.shown(found[1].replace("''", "'").replace('""', '"')))
             stored = found[2].replace('""', '"')
             is_routine = text.startswith("(", found.end()) and not self.is_relation(stored)
-            if stored in known.routines and (is_routine or text.endswith("FUNC = ", 0, found.start())):
+            if stored in known.routines and (is_routine or text.endswith(("FUNC = ", "FUNCTION = "), 0, found.start())):
                 return self.shown_routine(stored, qualified=True)
             is_member = stored not in known.types and known.kind_of_relation(stored) in ("INDEX", "CONSTRAINT")
             return quote_name(bare_name(stored)) if is_member else self.shown(stored)
 
+        def show_operator(found: re.Match[str]) -> str:
+            stored = found[2].replace('""', '"')
+            return found[1].upper() + shown_operator(stored) if stored in known.routines else found[0]
+
+        text = _STORED_OPERATOR.sub(show_operator, text) if self.has_operators else text
         return with_shown_members(_QUOTED_STORED.sub(show, text), self)
 
 

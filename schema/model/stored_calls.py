@@ -13,18 +13,19 @@ from exdbsql.schema.base.tokens import scan, top_level
 from exdbsql.schema.errors import Error
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.parse import parse_expression, parse_statement
-from exdbsql.schema.syntax.tree import find_all
+from exdbsql.schema.syntax.tree import find_all, walk
 
 STATEMENT_WORDS: Final = ("select", "with", "values", "table", "insert", "update", "delete", "merge")
 
 
 class Call(NamedTuple):
-    """The name in a call, with its offsets, and the number of arguments."""
+    """The name in a call, with its offsets, and the number of arguments. An operator spans ``OPERATOR(name)``."""
 
     parts: tuple[str, ...]
     start: int
     end: int
     arguments: int
+    is_operator: bool = False
 
     def stored(self, database: str) -> str:
         """The stored name that a call in a stored text means."""
@@ -78,4 +79,8 @@ def calls_in(text: str) -> tuple[Call, ...]:
             name = list(takewhile(lambda token: not token.is_symbol("("), tokens))[::2]
             if name and name[-1].value == node.name and not node.is_sql_form and node.schema not in SYSTEM_SCHEMAS:
                 found.append(Call(tuple(one.value for one in name), name[0].start, name[-1].end, len(node.args)))
+        for one in walk(tree) if '"' in text else ():
+            if isinstance(one, nodes.Operation) and len(one.name) == 1:
+                *_, last = islice(scan(text, offset + one.start), 4)
+                found.append(Call(one.name, offset + one.start, last.end, 2 - isinstance(one, nodes.Prefix), True))
     return tuple(found)

@@ -8,7 +8,7 @@ node. `start` is the offset that an error points to; for an operator it is the o
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, field, fields
 from typing import Literal
 
 LikeKind = Literal["like", "ilike", "similar"]
@@ -104,28 +104,39 @@ class ValueKeyword(Expression):
 
 
 @dataclass(slots=True, eq=False, repr=False)
-class Operator(Expression):
-    """An operator with two operands. ``!=`` is ``<>``, and ``OPERATOR(pg_catalog.+)`` is ``+`` with `in_catalog`."""
+class Operation(Expression):
+    """The base of the nodes that have the symbol of an operator.
+
+    Attributes:
+        name: what ``OPERATOR(...)`` holds: a schema and the symbol, or the stored name of a user-defined operator.
+        site: the number of this use in an `OperatorTrial`.
+    """
 
     op: str
+    name: tuple[str, ...] = field(default=(), kw_only=True)
+    site: int | None = field(default=None, kw_only=True)
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class Operator(Operation):
+    """An operator with two operands. ``!=`` is ``<>``, and ``OPERATOR(pg_catalog.+)`` is ``+`` with `in_catalog`."""
+
     left: Expression
     right: Expression
     in_catalog: bool = False
 
 
 @dataclass(slots=True, eq=False, repr=False)
-class Prefix(Expression):
+class Prefix(Operation):
     """An operator before its operand: ``-``, ``+``, ``~``, ``@``, ``|/``."""
 
-    op: str
     operand: Expression
 
 
 @dataclass(slots=True, eq=False, repr=False)
-class Quantified(Expression):
+class Quantified(Operation):
     """``left op ANY (right)`` or ALL. LIKE and ILIKE are ``~~`` and ``~~*``, after NOT ``!~~`` and ``!~~*``."""
 
-    op: str
     left: Expression
     right: Expression | Query
     is_all: bool

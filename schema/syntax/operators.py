@@ -5,11 +5,14 @@ The pattern operators bind after ``||``, so ``a ~ b || c`` matches against the c
 ``<=>`` has two precedences; see `nodes.TwoGroupings`.
 """
 
-from typing import Final
+from collections.abc import Iterator
+from contextvars import ContextVar
+from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.base.tokens import OPERATOR_CHARACTERS
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.tokens import OPERATOR_CHARACTERS, TokenKind, is_operator_symbol
 from exdbsql.schema.syntax import nodes, operands
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import END, PARAMETER, STRING, Reader
@@ -45,6 +48,44 @@ _AFTER_A_LABEL: Final = frozenset(
 _QUANTIFIERS: Final = ("any", "some", "all")
 _TRUTH: Final = {"true": True, "false": False, "unknown": None}
 NORMAL_FORMS: Final = ("nfc", "nfd", "nfkc", "nfkd")
+
+
+class OperatorTrial(NamedTuple):
+    """Finds the operators that DDL means. Meanwhile, ``OPERATOR(number symbol)`` reads like the symbol alone.
+
+    Attributes:
+        names: the `Names` of the session.
+        chosen: by number, the stored name of each user-defined operator that the binder has chosen.
+    """
+
+    names: Any
+    chosen: dict[int, str]
+
+
+current_trial: Final[ContextVar[OperatorTrial | None]] = ContextVar("current_trial", default=None)
+
+
+def implied_operations(node: nodes.Node) -> Iterator[tuple[str, Expression, Expression]]:
+    """The symbol and the operands of each operator that a keyword implies."""
+    match node:
+        case nodes.InList():
+            yield from (("<>" if node.negated else "=", node.operand, item) for item in node.items)
+        case nodes.InQuery():
+            yield "=", node.operand, nodes.Null(node.start)
+        case nodes.Between():
+            yield "<" if node.negated else ">=", node.operand, node.low
+            yield ">" if node.negated else "<=", node.operand, node.high
+        case nodes.Like():
+            yield "!" * node.negated + {"like": "~~", "ilike": "~~*"}.get(node.kind, "~"), node.operand, node.pattern
+        case nodes.IsDistinct(is_symbol=False):
+            yield "=", node.left, node.right
+
+
+def _numbered_symbol(reader: Reader) -> str | None:
+    """The token behind the number, if an operator of a trial comes next."""
+    if reader.key != "operator" or current_trial.get() is None or reader.peek() != "(":
+        return None
+    return reader.tokens[reader.at + 3].value if reader.tokens[reader.at + 2].kind is TokenKind.NUMBER else None
 
 
 @recursive
@@ -89,6 +130,8 @@ def next_precedence(reader: Reader) -> int:
     following = reader.peek()
     if key == "not":
         return level if following in (*_PREDICATES, "null", "~") else 0
+    if key == "operator" and (symbol := _numbered_symbol(reader)):
+        return _SYMBOLS.get(symbol, OTHER)
     if key in ("at", "similar", "operator"):
         return level if following == {"at": "time", "similar": "to", "operator": "("}[key] else 0
     return 0 if following in _AFTER_A_LABEL and key not in ("isnull", "notnull") else level
@@ -110,8 +153,10 @@ def _prefixed(reader: Reader) -> Expression:
         return nodes.Prefix(start, key, read_expression(reader, SIGN))
     is_operator = OPERATOR_CHARACTERS.issuperset(key) and key != "*" and _SYMBOLS.get(key, OTHER) in (MATCH, OTHER)
     if is_operator or (key == "operator" and reader.peek() == "("):
-        op = read_operator_name(reader) if key == "operator" else reader.take().value
-        return nodes.Prefix(start, op, read_prefix_operand(reader))
+        is_sign = _numbered_symbol(reader) in ("-", "+")
+        op, name, site = _read_operator(reader) if key == "operator" else (reader.take().value, (), None)
+        operand = read_expression(reader, SIGN) if is_sign else read_prefix_operand(reader)
+        return nodes.Prefix(start, op, operand, name=name, site=site)
     return operands.read_operand(reader)
 
 
@@ -124,16 +169,31 @@ def _chain(reader: Reader, first: Expression, level: int) -> Expression:
 
 
 def read_operator_name(reader: Reader) -> str:
+    """Read an operator in any spelling, and return its symbol."""
+    return _read_operator(reader)[0]
+
+
+def _read_operator(reader: Reader) -> tuple[str, tuple[str, ...], int | None]:
+    """The fields of `nodes.Operation`."""
+    if reader.key != "operator":
+        return _read_symbol(reader), (), None
+    is_numbered = _numbered_symbol(reader) is not None
+    reader.expect("operator", "(")
+    site = int(reader.take().value) if is_numbered else None
+    name = (reader.take().value,) if reader.is_name() else ()
+    if name and is_operator_symbol(bare_name(name[0])) and reader.accept(")"):
+        return bare_name(name[0]), name, site
+    if name:
+        reader.expect(".")
+    if reader.key != PARAMETER and not OPERATOR_CHARACTERS.issuperset(reader.key):
+        raise reader.error(expected="an operator")
+    op = _read_symbol(reader)
+    reader.expect(")")
+    return op, name and (*name, op), site
+
+
+def _read_symbol(reader: Reader) -> str:
     """The lexer makes every ``?`` a placeholder. Where an operator stands, it is a part of that operator."""
-    if reader.accept("operator", "("):
-        if reader.is_name():  # The operators of extensions are visible in every schema.
-            reader.take()
-            reader.expect(".")
-        if reader.key != PARAMETER and not OPERATOR_CHARACTERS.issuperset(reader.key):
-            raise reader.error(expected="an operator")
-        op = read_operator_name(reader)
-        reader.expect(")")
-        return op
     op = reader.take().value
     if op in ("?", "@") and reader.is_adjacent() and op + reader.tokens[reader.at].value in ("?|", "?&", "@?"):
         return op + reader.take().value
@@ -141,18 +201,20 @@ def read_operator_name(reader: Reader) -> str:
 
 
 def _binary(reader: Reader, left: Expression, level: int) -> Expression:
-    in_catalog = reader.key == "operator" and reader.tokens[reader.at + 2].value == "pg_catalog"
-    start, op = reader.start, read_operator_name(reader)
+    start, (op, name, site) = reader.start, _read_operator(reader)
+    in_catalog = name[:1] == ("pg_catalog",)
     if reader.key in _QUANTIFIERS:
-        return _quantified(reader, start, op, left, in_catalog)
+        node = _quantified(reader, start, op, left, in_catalog)
+        node.name, node.site = name, site
+        return node
     right = read_expression(reader, level)
     if op == "<=>":
         reader.distances = None if reader.distances is None else reader.distances + 1
         return nodes.IsDistinct(start, left, right, True, is_symbol=True)
-    return nodes.Operator(start, op, left, right, in_catalog)
+    return nodes.Operator(start, op, left, right, in_catalog, name=name, site=site)
 
 
-def _quantified(reader: Reader, start: int, op: str, left: Expression, in_catalog: bool = False) -> Expression:
+def _quantified(reader: Reader, start: int, op: str, left: Expression, in_catalog: bool = False) -> nodes.Quantified:
     is_all = reader.take().value == "all"
     if reader.key == "array":
         return nodes.Quantified(start, op, left, operands.read_operand(reader), is_all, in_catalog)

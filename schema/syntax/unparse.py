@@ -80,7 +80,7 @@ class _Writer:
             case nodes.Quantified():
                 return f"{write(node.left)} {_operator(node)} {'ALL' if node.is_all else 'ANY'} ({write(node.right)})"
             case nodes.Prefix():
-                return f"{node.op} {write(node.operand)}"
+                return f"{_operator(node)} {write(node.operand)}"
             case nodes.Logical():
                 return self._list(node.args, f" {node.op.upper()} ")
             case nodes.Not():
@@ -134,8 +134,9 @@ def _leaf(node: nodes.Node) -> str | None:
     return None
 
 
-def _operator(node: nodes.Operator | nodes.Quantified) -> str:
-    return f"OPERATOR(pg_catalog.{node.op})" if node.in_catalog else node.op.replace("!similar", "not similar")
+def _operator(node: nodes.Operation) -> str:
+    name = ".".join([*map(quote_name, node.name[:1]), *node.name[1:]])
+    return f"OPERATOR({name})" if name else node.op.replace("!similar", "not similar")
 
 
 def _tested(node: nodes.IsNull | nodes.IsTruth | nodes.IsJson) -> str:

@@ -10,6 +10,7 @@ from exdbsql.engine.query.catalog.procedures import Procedures
 from exdbsql.engine.query.catalog.relations import defaults
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
+from exdbsql.engine.query.catalog.user_operators import function_of, operand_oids
 from exdbsql.schema.changes.extension_uses import dependents
 from exdbsql.schema.changes.routine_uses import Use, called
 from exdbsql.schema.model.oids import FIRST_USER_OID
@@ -38,7 +39,8 @@ def _types(dependent: _Address, *used: int) -> _Edges:
 
 
 def _calls(source: CatalogSource, dependent: _Address, routines: Iterable[Routine]) -> _Edges:
-    return ((dependent, _address("pg_proc", oid), "n") for oid in sorted(set(map(source.oid_of.routine, routines))))
+    used = {_address("pg_operator" if one.operation else "pg_proc", source.oid_of.routine(one)) for one in routines}
+    return ((dependent, one, "n") for one in sorted(used))
 
 
 def _of_relations(source: CatalogSource) -> _Edges:
@@ -73,7 +75,7 @@ def _of_types(source: CatalogSource) -> _Edges:
         if name in source.composites:
             yield _relation(source, name), own, "i"
         if (domain := source.domains.get(name)) is not None:
-            yield from _types(own, source.oid_of.type(domain.base))
+            yield from _types(own, source.oid_of.type(domain.declared_base))
     for name in (*source.tables, *source.views):
         own, array = (_address("pg_type", oid) for oid in source.oid_of.row_types(name))
         yield own, _relation(source, name), "i"
@@ -125,6 +127,14 @@ def _of_routines(source: CatalogSource) -> _Edges:
             types.append(routine.aggregation.state_type)
             yield from _calls(source, own, (f.routine for f in procedures.support_functions(one) if f and f.key))
         yield from _types(own, *(procedures.type_oid(one, text) for text in types))
+
+
+def _of_operators(source: CatalogSource) -> _Edges:
+    for one in source.operators:
+        own, function = _address("pg_operator", source.oid_of.routine(one)), function_of(source, one)
+        yield own, _address("pg_namespace", source.namespace(one.name)), "n"
+        yield from _calls(source, own, [function.routine] if function and function.key else [])
+        yield from _types(own, *operand_oids(source, one))
 
 
 def _of_triggers(source: CatalogSource) -> _Edges:
@@ -212,6 +222,7 @@ def pg_depend(source: CatalogSource) -> Rows:
         _of_constraints,
         _of_queries,
         _of_routines,
+        _of_operators,
         _of_triggers,
         _of_texts,
     ):

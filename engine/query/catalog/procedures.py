@@ -131,11 +131,11 @@ class Procedures:
         options = aggregate.routine.aggregation
         assert options is not None
         wanted = [self.type_oid(aggregate, options.state_type), *self.input_oids(aggregate)]
-        final = options.final and self._closest(options.final, wanted if options.final_extra else wanted[:1])
-        combine = options.combine and self._closest(options.combine, wanted[:1] * 2)
-        return [self._closest(options.transition, wanted), final or None, combine or None]
+        final = options.final and self.closest(options.final, wanted if options.final_extra else wanted[:1])
+        combine = options.combine and self.closest(options.combine, wanted[:1] * 2)
+        return [self.closest(options.transition, wanted), final or None, combine or None]
 
-    def _closest(self, stored: str, types: list[int]) -> Procedure | None:
+    def closest(self, stored: str, types: list[int]) -> Procedure | None:
         """The overload that shares the most input types with a call."""
         named = [one for one in self._overloads(bare_name(stored)) if len(one.routine.inputs) == len(types)]
         own = [one for one in named if one.key is not None and one.routine.name == stored]

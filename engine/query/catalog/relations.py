@@ -226,6 +226,7 @@ def descriptions(source: CatalogSource) -> dict[tuple[int, str, int], str]:
         (oids.extension_oid(e.manifest.name), "pg_extension", 0): e.comment for e in source.extensions if e.comment
     }
     found |= {(source.oid_of.routine(one), "pg_proc", 0): one.comment for one in source.routines if one.comment}
+    found |= {(source.oid_of.routine(one), "pg_operator", 0): one.comment for one in source.operators if one.comment}
     found |= {
         (source.oid_of.trigger(t.relation, t.name), "pg_trigger", 0): t.comment for t in source.triggers if t.comment
     }

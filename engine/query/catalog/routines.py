@@ -8,6 +8,7 @@ from exdbsql.engine.query.catalog.index_methods import ordered_types
 from exdbsql.engine.query.catalog.oids import LANGUAGES, OWNER
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
+from exdbsql.engine.query.catalog.user_operators import operator_rows
 from exdbsql.engine.query.functions.described import COMPARISONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
 from exdbsql.schema.model.access import language_key
@@ -87,6 +88,7 @@ def pg_aggregate(source: CatalogSource) -> Rows:
 
 def pg_operator(source: CatalogSource) -> Rows:
     """The rows of ``pg_operator``."""
+    yield from operator_rows(source)
     known = _operator_oids(source)
     for schema, oid, one in _signatures(source, RoutineKind.OPERATOR):
         *left, right = map(built_in_type_oid, one.args)

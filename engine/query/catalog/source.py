@@ -183,7 +183,12 @@ class CatalogSource(ABC):
     @cached_property
     def routines(self) -> list[Routine]:
         """The user-defined routines."""
-        return [one for overloads in self.listed(self.dictionary.routines).values() for one in overloads]
+        return [one for group in self.listed(self.dictionary.routines).values() for one in group if not one.operation]
+
+    @cached_property
+    def operators(self) -> list[Routine]:
+        """The user-defined operators."""
+        return [one for group in self.listed(self.dictionary.routines).values() for one in group if one.operation]
 
     @cached_property
     def extensions(self) -> list[Extension]:

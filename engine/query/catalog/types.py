@@ -73,7 +73,8 @@ def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
         by_oid[source.oid_of.type(domain)].update(
             {key: base[key] for key in ("typlen", "typbyval", "typcategory", "typalign", "typstorage", "typcollation")},
             typtype="d", typinput="domain_in", typreceive="domain_recv", typoutput=base["typoutput"],
-            typsend=base["typsend"], typbasetype=base["oid"], typtypmod=oids.type_modifier(domain.base),
+            typsend=base["typsend"], typbasetype=source.oid_of.type(domain.declared_base),
+            typtypmod=-1 if domain.parent else oids.type_modifier(domain.base),
             typnotnull=domain.not_null, typdefaultbin=default,
             typdefault=default and source.expression_sql(default, None),
         )  # fmt: skip

@@ -53,7 +53,7 @@ def called_routines(bind: BindStatement, stored: StoredText, dictionary: Diction
         offset + node.start: context.called[node]
         for offset, tree, context in in_utc(lambda: list(_bound(bind, stored, dictionary)))
         for node in walk(tree)
-        if isinstance(node, syntax.Call) and node in context.called
+        if node in context.called
     }
 
 

@@ -16,6 +16,7 @@ from exdbsql.engine.query.functions.signatures import Function, Kind
 from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
 from exdbsql.engine.query.library.growing_aggregates import REGRESSIONS
 from exdbsql.schema.base.manifests import Manifest
+from exdbsql.schema.model.routines import ESTIMATORS
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import (
     DOUBLE,
@@ -194,6 +195,9 @@ def of_folder(folder: Manifest) -> Iterator[Signature]:
 
 def _declared() -> Iterator[Signature]:
     yield from _SPECIAL_FORMS
+    for attribute, more in (("restrict", ("integer",)), ("join", ("smallint", "internal"))):
+        args = ("internal", "oid", "internal", *more)
+        yield from (Signature(name, args, DOUBLE.name, volatility="s") for name in ESTIMATORS[attribute])
     yield from (Signature(one.name, one.args, one.args[0]) for one in OPERATOR_FUNCTIONS.values())
     for signatures in (_operators, _aggregates, _window_functions, _io_functions):
         yield from signatures()

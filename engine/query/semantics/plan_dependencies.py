@@ -80,7 +80,7 @@ class PlanDependencies:
 
 def _visible(names: Names) -> tuple[object, ...]:
     """What the meaning of any name depends on."""
-    return names.searched, bool(names.dictionary.routines), names.extensions
+    return names.searched, bool(names.dictionary.routines), names.has_operators, names.extensions
 
 
 def _with_references(dictionary: Dictionary, names: set[str]) -> set[str]:

@@ -74,7 +74,7 @@ def check_code(session: CommandSession, statement: DdlStatement, text: str) -> N
     """
     if isinstance(statement, CreateIndex | AlterTable):
         _authorize_expressions(session.dictionary, statement)
-    elif isinstance(statement, CreateRoutine):
+    elif isinstance(statement, CreateRoutine) and statement.routine.operation is None:
         _check_routine(session, statement, text)
     elif isinstance(statement, CreateTrigger) and statement.trigger.condition is not None:
         made, name = session.dictionary, statement.relation

@@ -141,6 +141,8 @@ class _Printer:
                 return _Printed(f"{inner if is_bare else f'({inner})'}.{quote_name(name)}")
             case syntax.Case():
                 return self._case(node)
+            case syntax.Operation() if node in self._binder.context.called:
+                return self._user_operator(node, self._binder.context.called[node])
             case syntax.Call() if node in self._binder.context.called:
                 return self._routine_call(node, self._binder.context.called[node])
             case syntax.Call():
@@ -392,6 +394,16 @@ class _Printer:
         if is_variadic:
             parts[-1] = f"VARIADIC {parts[-1]}"
         return _Printed(f"{quote_name(routine.name)}({', '.join(parts)})")
+
+    def _user_operator(self, node: syntax.Operation, operator: Routine) -> _Printed:
+        if not isinstance(node, syntax.Operator | syntax.Prefix):
+            raise _unprintable()
+        operands = (node.operand,) if isinstance(node, syntax.Prefix) else (node.left, node.right)
+        texts = [
+            self._operand(self.print(one)._replace(text=self._argument(one, declared.type)))
+            for one, declared in zip(operands, operator.inputs, strict=True)
+        ]
+        return self._compound(" ".join([*texts[:-1], f"operator({quote_name(operator.name)})", texts[-1]]), _NEVER)
 
     def _argument(self, node: syntax.Expression, declared: str) -> str:
         target, domain = base_and_domain(routine_type(self._binder.context.dictionary, declared))

@@ -38,7 +38,8 @@ class Match(NamedTuple):
 def visible_routines(names: Names, schema: str | None, name: str) -> list[tuple[int, Routine]]:
     """The routines of a name, each with the position of its schema in the search path."""
     stored = names.candidates((name,) if schema is None else (schema, name))
-    return [(rank, routine) for rank, one in enumerate(stored) for routine in names.dictionary.routines.get(one, ())]
+    known = names.dictionary.routines
+    return [(rank, one) for rank, key in enumerate(stored) for one in known.get(key, ()) if one.operation is None]
 
 
 def parameters_of(routine: Routine, *, with_outputs: bool) -> Sequence[Argument]:
@@ -73,7 +74,7 @@ def find(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool, is_c
         if (arranged := overloads.arrangement(parameters, names, expands=not node.is_variadic)) is not None:
             declared = [routine_type(context.dictionary, parameter.type) for parameter in parameters]
             candidates.append(overloads.candidate(routine, rank, declared, *arranged))
-    found = overloads.best(candidates, [_domain_of(binder, arg) or arg.type for arg in args])
+    found = overloads.best(candidates, [domain_of(binder, arg) or arg.type for arg in args])
     if len(found) == 1 and found[0].routine is not None:
         return Match(found[0].routine, found[0], args)
     if is_built_in and (not found or any(one.routine is None for one in found)):
@@ -81,7 +82,7 @@ def find(binder: ExpressionBinder, node: syntax.Call, *, is_built_in: bool, is_c
     raise _no_match(context, node, args, "procedure" if is_call else "function", is_ambiguous=bool(found))
 
 
-def _domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
+def domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
     """The domain of a cast or a column. Other expressions only know its base type."""
     match arg.steps[-1] if isinstance(arg, Fold) else arg:
         case Call(name="domain", args=(_, Const(value=name), *_)):
@@ -118,14 +119,16 @@ def _extension_rank(names: Names, folder: Manifest, qualifier: str | None) -> fl
     return names.searched.index(schema) + 0.5 if schema in names.searched else -1
 
 
+def named_type(text: str) -> SqlType:
+    """The type for a name in a `Signature`."""
+    if text.endswith("[]"):
+        return array_of(named_type(text[:-2]))
+    return ANY if text == '"any"' else SqlType(text)
+
+
 @cache
 def _built_in_signatures(name: str) -> list[tuple[Manifest | None, tuple[SqlType, ...], bool]]:
-    def named(text: str) -> SqlType:
-        if text.endswith("[]"):
-            return array_of(named(text[:-2]))
-        return ANY if text == '"any"' else SqlType(text)
-
-    return [(folder, tuple(map(named, one.args)), one.variadic) for folder, _, one in REGISTRY.named(name)]
+    return [(folder, tuple(map(named_type, one.args)), one.variadic) for folder, _, one in REGISTRY.named(name)]
 
 
 def signature(node: syntax.Call, args: Sequence[Expr]) -> str:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.functions import calls, datetimes
-from exdbsql.engine.query.binder.routines import variables
+from exdbsql.engine.query.binder.routines import user_operators, variables
 from exdbsql.engine.query.binder.scalars import (
     casts,
     conditional,
@@ -459,13 +459,13 @@ _METHODS: Final[Methods] = {
     syntax.Not: _B.negated,
     syntax.IsNull: _B.is_null,
     syntax.IsTruth: _B.is_truth,
-    syntax.IsDistinct: _B.is_distinct,
+    syntax.IsDistinct: user_operators.built_in_only(_B.is_distinct),
     syntax.TwoGroupings: distances.either_grouping,
     syntax.IsJson: structures.is_json,
-    syntax.Like: texts.like,
-    syntax.Between: _B.between,
-    syntax.InList: _B.in_,
-    syntax.InQuery: _B.in_,
+    syntax.Like: user_operators.built_in_only(texts.like),
+    syntax.Between: user_operators.built_in_only(_B.between),
+    syntax.InList: user_operators.built_in_only(_B.in_),
+    syntax.InQuery: user_operators.built_in_only(_B.in_),
     syntax.Subquery: _B.subquery,
     syntax.Exists: _B.exists,
     syntax.ArrayQuery: structures.array_query,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from decimal import Decimal
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.engine.query.binder.routines import user_operators
 from exdbsql.engine.query.binder.scalars import field_domains, records, rows, texts
 from exdbsql.engine.query.binder.system.catalog_functions import compared_identifiers
 from exdbsql.engine.query.functions.registry import REGISTRY
@@ -39,8 +40,11 @@ def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
     comparison = operators.COMPARISONS.get(node.op)
     if comparison is not None:
         if rows.has_fields(binder, node.left) or rows.has_fields(binder, node.right):
-            return rows.comparison(binder, node, comparison)
-        sides = compared_identifiers(binder.context, binder.bind(node.left), binder.bind(node.right))
+            return _of_whole_rows(binder, node) or rows.comparison(binder, node, comparison)
+        left, right = binder.bind(node.left), binder.bind(node.right)
+        if own := user_operators.applied(binder, node, left, right):
+            return own
+        sides = compared_identifiers(binder.context, left, right)
         return operators.comparison(
             binder.context, node, comparison, *(operand(binder.context, node, side) for side in sides)
         )
@@ -61,6 +65,14 @@ def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
     return Fold(result.type, result.nullable, first, tuple(steps)) if steps else result
 
 
+def _of_whole_rows(binder: ExpressionBinder, node: syntax.Operator) -> Expr | None:
+    """The user-defined operator for a row type. Row constructors are compared by field."""
+    is_by_field = rows.is_row(node.left) and (rows.is_row(node.right) or isinstance(node.right, syntax.Subquery))
+    if is_by_field or not user_operators.may_apply(binder, node):
+        return None
+    return user_operators.applied(binder, node, binder.bind(node.left), binder.bind(node.right))
+
+
 def operand(context: StatementContext, node: syntax.Operator | syntax.Quantified, value: Expr) -> Expr:
     """An operator of pg_catalog takes the string type of an extension in another schema as text."""
     folders = listing("types", value.type.name) if node.in_catalog and value.type is not None else ()
@@ -71,6 +83,8 @@ def operand(context: StatementContext, node: syntax.Operator | syntax.Quantified
 def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
     """An operator other than a comparison, with its bound operands."""
     context, op = binder.context, node.op
+    if own := user_operators.applied(binder, node, left, right):
+        return own
     left, right = operand(context, node, left), operand(context, node, right)
     if registered := extension_operators.overload(op, (left.type, right.type), context.names.extensions):
         call = operators.call_of(context, node, registered, (left, right))
@@ -132,6 +146,9 @@ def _shift(context: StatementContext, node: syntax.Operator, left: Expr, right: 
 def prefix(binder: ExpressionBinder, node: syntax.Prefix) -> Expr:
     """``op operand``."""
     context, arg = binder.context, binder.bind(node.operand)
+    is_number = node.op == "-" and not node.name and isinstance(node.operand, syntax.Number)
+    if not is_number and (own := user_operators.applied(binder, node, arg)):
+        return own
     if registered := extension_operators.overload(node.op, (arg.type,), context.names.extensions):
         return operators.call_of(context, node, registered, (arg,))
     match node.op:

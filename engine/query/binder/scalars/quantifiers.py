@@ -8,6 +8,7 @@ from operator import eq, ge, gt, le, lt, ne
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder.queries.volatile_inputs import with_value
+from exdbsql.engine.query.binder.routines import user_operators
 from exdbsql.engine.query.binder.scalars import operator_calls, rows, structures, texts
 from exdbsql.engine.query.functions.conversions import compared_as
 from exdbsql.engine.query.functions.signatures import is_extension_type
@@ -31,6 +32,8 @@ from exdbsql.engine.query.semantics.context import COMPARE
 from exdbsql.engine.query.semantics.outputs import comparable_with_query, settle
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.pseudo_types import is_polymorphic
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, array_of
 
 if TYPE_CHECKING:
@@ -51,6 +54,12 @@ def _left(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
 
 
 def _of_items(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, items: Expr) -> Expr:
+    if own := user_operators.find(binder, node, left, Const(items.type and items.type.element, True, None)):
+        if items.type is None:
+            element = (left.type or TEXT) if is_polymorphic(own.types[1]) else base_and_domain(own.types[1])[0]
+            items = operators.resolved(binder.context, node.right, items, array_of(element))
+        if items.known_type.is_array:
+            return _of_elements(binder, node, left, items)
     if node.op in texts.MATCH_OPERATORS and not (is_extension_type(left.type) or is_extension_type(items.type)):
         return texts.match_quantified(binder.context, node, left, items)
     return _of_array(binder, node, left, items)
@@ -58,6 +67,10 @@ def _of_items(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, ite
 
 def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Query) -> Expr:
     context, op = binder.context, operators.COMPARISONS.get(node.op)
+    if user_operators.may_apply(binder, node) and not rows.is_row(node.left):
+        first, plan = _left(binder, node), settle(context, binder.query(query))
+        if any(user_operators.find(binder, node, first, Const(c.type, True, None)) for c in output_columns(plan)[:1]):
+            return row_by_row(binder, node, [first], plan, is_user_defined=True)
     if node.op in texts.MATCH_OPERATORS:
         return _of_items(binder, node, _left(binder, node), structures.array_of_query(binder, query))
     if rows.is_row(node.left) and (node.op, node.is_all) in (("=", False), ("<>", True)):
@@ -75,9 +88,11 @@ def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Q
     return row_by_row(binder, node, left, plan)
 
 
-def row_by_row(binder: ExpressionBinder, node: syntax.Quantified, left: list[Expr], plan: Plan) -> Expr:
+def row_by_row(
+    binder: ExpressionBinder, node: syntax.Quantified, left: list[Expr], plan: Plan, *, is_user_defined: bool = False
+) -> Expr:
     """Compute `left` and apply the operator for each row of a subquery, until the result is known."""
-    context, op = binder.context, operators.COMPARISONS.get(node.op)
+    context, op = binder.context, None if is_user_defined else operators.COMPARISONS.get(node.op)
     plan, rel = settle(context, plan), context.new_rel()
     right: list[Expr] = [Column(c.type, c.nullable, rel, i, c.name) for i, c in enumerate(output_columns(plan))]
     if len(left) != len(right):
@@ -128,7 +143,8 @@ def _of_elements(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, 
 
 
 def _applied(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, right: Expr) -> Expr:
-    test = operator_calls.applied(binder, syntax.Operator(node.start, node.op, node.left, node.left), left, right)
+    single = syntax.Operator(node.start, node.op, node.left, node.left, name=node.name)
+    test = user_operators.applied(binder, node, left, right) or operator_calls.applied(binder, single, left, right)
     if test.type != BOOLEAN:
         raise binder.context.error(node, "op ANY/ALL requires operator to yield boolean", sqlstate.WRONG_OBJECT_TYPE)
     return test

@@ -1,0 +1,106 @@
+"""Parses CREATE OPERATOR and ALTER OPERATOR. An operator is a `Routine` whose own name is its symbol."""
+
+from typing import Any, Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import is_temporary_name
+from exdbsql.schema.base.tokens import TokenKind, tokenize
+from exdbsql.schema.ddl.resolving_reader import ResolvingReader
+from exdbsql.schema.ddl.routine_names import (
+    read_function_parts,
+    read_operator_parts,
+    read_routine_name,
+    read_type_text,
+    stored_routine,
+)
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.ddl_statements import AlterRoutine
+from exdbsql.schema.model.routines import ESTIMATORS, INVALID_DEFINITION, Argument, Operation, Routine, RoutineName
+from exdbsql.schema.types.sql_types import BOOLEAN
+from exdbsql.schema.types.token_reader import TokenReader
+
+_SYNONYMS: Final = {"procedure": "function", **dict.fromkeys(("sort1", "sort2", "ltcmp", "gtcmp"), "merges")}
+_WITH_QUESTION_MARK: Final = ("?", "?|", "?&", "@?")
+_RESERVED: Final = ("==", "<=>")
+"""The parser of queries gives these symbols a meaning of their own."""
+
+
+def read_create_operator(reader: TokenReader) -> Routine:
+    """What follows CREATE OPERATOR."""
+    token, (parts, start, end) = reader.peek(), read_operator_parts(reader)
+    name, symbol = stored_routine(reader, (parts, start, end)), parts[-1]
+    if isinstance(reader, ResolvingReader):
+        if symbol in _RESERVED or (len(tokenize(symbol)) > 1 and symbol not in _WITH_QUESTION_MARK):
+            raise reader.not_supported(f"an operator named {symbol}", at=token)
+        reader.replacements[start, end] = f" {quote_name(name)} "
+    elif token is None or token.kind is not TokenKind.QUOTED_NAME:  # Only a session resolves the uses of an operator.
+        raise reader.not_supported(
+            "CREATE OPERATOR in a list of definitions", hint="Execute each statement separately."
+        )
+    if is_temporary_name(name):
+        raise reader.not_supported("a temporary operator", at=token)
+    options = _read_options(reader)
+    for required, what in (("function", "function"), ("rightarg", "right argument type")):
+        if required not in options:
+            raise ProgrammingError(f"operator {what} must be specified", sqlstate=INVALID_DEFINITION)
+    arguments = tuple(Argument("", options.pop(side)) for side in ("leftarg", "rightarg") if side in options)
+    if len(arguments) == 1 and symbol in ("!", "?", "?|", "?&", "@?"):
+        raise reader.not_supported(f"a prefix operator named {symbol}", at=token)
+    written = options.pop("function")
+    is_built_in = written[0][:-1] == ("pg_catalog",)
+    function = written[0][-1] if is_built_in else stored_routine(reader, written, RoutineName("support", "", arguments))
+    operation = Operation(function, **options)
+    return Routine(name, "operator", arguments, language="internal", volatility="immutable", operation=operation)
+
+
+def read_alter_operator(reader: TokenReader) -> AlterRoutine:
+    """What follows ALTER OPERATOR. The options of the result are fields of `Operation`."""
+    target = read_routine_name(reader, "operator")
+    reader.expect("set")
+    if reader.accept("schema"):
+        return AlterRoutine(target, schema=reader.schema_name())
+    options = _read_options(reader)
+    for name in sorted(options.keys() - ESTIMATORS.keys()):
+        raise ProgrammingError(f'operator attribute "{name}" cannot be changed', sqlstate=sqlstate.SYNTAX_ERROR)
+    return AlterRoutine(target, options)
+
+
+def _read_options(reader: TokenReader) -> dict[str, Any]:
+    reader.expect_symbol("(")
+    options: dict[str, Any] = {}
+    while not options or reader.accept_symbol(","):
+        name = "join" if reader.accept("join") else reader.name("an attribute")
+        if name in ("hashes", "merges"):
+            options[name] = not reader.accept_symbol("=") or BOOLEAN.parse(reader.take().value)
+            continue
+        reader.expect_symbol("=")
+        name = _SYNONYMS.get(name, name)
+        options[name] = _read_value(reader, name)
+    reader.expect_symbol(")")
+    return options
+
+
+def _read_value(reader: TokenReader, name: str) -> Any:
+    if name == "function":
+        return read_function_parts(reader)
+    if name in ("leftarg", "rightarg"):
+        if reader.next_is("setof"):
+            raise ProgrammingError("SETOF type not allowed for operator argument", sqlstate=INVALID_DEFINITION)
+        return read_type_text(reader)
+    if name in ESTIMATORS:
+        return None if reader.accept("none") else _read_estimator(reader, name)
+    if name not in ("commutator", "negator", "merges"):
+        raise ProgrammingError(f'operator attribute "{name}" not recognized', sqlstate=sqlstate.SYNTAX_ERROR)
+    is_enclosed = reader.accept("operator") and reader.accept_symbol("(")
+    symbol = read_operator_parts(reader)[0][-1]
+    if is_enclosed:
+        reader.expect_symbol(")")
+    return name == "merges" or symbol
+
+
+def _read_estimator(reader: TokenReader, attribute: str) -> str:
+    name = reader.dotted_name("a function name")[-1]
+    if name not in ESTIMATORS[attribute]:
+        raise ProgrammingError(f"estimator function {name} does not exist", sqlstate=sqlstate.UNDEFINED_FUNCTION)
+    return name
