@@ -37,6 +37,7 @@ _ONLY_FOR_LOOKUPS: Final = frozenset(
         "constraint name",
         "parent",
         "materialized",
+        "operator",
         "indexed calls",
         "all fields",
         "partition of",
