@@ -157,7 +157,14 @@ class ResolvingReader(TokenReader):
                     one for one in listing("functions", parts[-1]) if resolver().is_member(one, parts[-1], types)
                 )
                 self._refuse_member("function", parts, folders)
-            stored = found[0].name if found else parts[-1] if wanted.kind == "support" else stored
+            stored = (
+                found[0].name
+                if found
+                else parts[-1]
+                if wanted.kind == "support"
+                and (wanted.arguments is None or len(parts) == 1 or listing("functions", parts[-1]))
+                else stored
+            )
             if not found and stored == parts[-1] and listing("functions", stored):
                 self.replacements[start, end] = f" {quote_name(stored)} "
         self.note_name(stored, parts, start, end)
