@@ -69,7 +69,6 @@ from exdbsql.schema.errors import (
     NoQuorumError,
 )
 from exdbsql.schema.model.changed_objects import changed_tables
-from exdbsql.schema.model.level_3_forms import level_3_forms
 from exdbsql.schema.model.optional_parts import described_entry
 from exdbsql.schema.model.parts import changed_optional_entries
 from exdbsql.schema.model.table import REPLICATED
@@ -527,8 +526,6 @@ class Replication:
             self.node.require_level(LEVEL_3_DDL, "the on_conflict or storage parameter of a table")
         if catalog is not None and (entries := changed_optional_entries(catalog.base, catalog.dictionary)):
             self.node.require_level(LEVEL_3_DDL, without_prefixes(described_entry(*entries[0])))
-        for form in level_3_forms(catalog.base, catalog.dictionary) if catalog is not None else ():
-            self.node.require_level(LEVEL_3_DDL, without_prefixes(form))
         self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
 
     def prefer_level(self, level: int) -> None:
