@@ -67,6 +67,7 @@ from exdbsql.schema.model.ddl_statements import (
     DropType,
     DropView,
     NoEffect,
+    PolicyStatement,
     SetViewOptions,
     TriggerStatement,
 )
@@ -117,6 +118,8 @@ def _targets(statement: DdlStatement) -> Iterable[str]:
             return [one.name]
         case CreateTrigger() | AlterTrigger() | DropTrigger() | CommentOnTrigger() | NoEffect():
             return [statement.relation or ""]
+        case _ if isinstance(statement, PolicyStatement):
+            return [statement.relation]
         case CreateIndex(index):
             return [index.table]
         case DropRoutine(names):
@@ -209,7 +212,9 @@ def _executed(
 ) -> PrivateCatalog:
     own = replace(before.dictionary, access=with_current_roles(before.dictionary.access, below.access))
     before, below = replace(before, dictionary=own), with_defaults_of(below, transaction.given_values.path.database)
-    if isinstance(statement, CreateView | CreateRoutine | CommentOnRoutine | TriggerStatement | AccessChange):
+    if isinstance(
+        statement, CreateView | CreateRoutine | CommentOnRoutine | TriggerStatement | PolicyStatement | AccessChange
+    ):
         return _beside_permanent(before, statement, below)
     if isinstance(statement, AlterView | AlterTable) and statement.name in own.views:
         return _beside_permanent(before, statement, below)

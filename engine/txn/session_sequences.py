@@ -81,6 +81,8 @@ class SessionValues:
 
     Attributes:
         by_id: the last value of each sequence.
+        constants: by the function that computes them, values that last until a setting or a role changes.
+        is_copy: whether this is a result of `again`.
         current_user, session_user: the roles of the session.
         is_replica: whether ``session_replication_role`` is ``replica``.
         path: the database and search path of the session.
@@ -96,9 +98,11 @@ class SessionValues:
 
     __slots__ = (
         "by_id",
+        "constants",
         "current_user",
         "former",
         "host",
+        "is_copy",
         "is_replica",
         "last",
         "last_copy",
@@ -114,7 +118,8 @@ class SessionValues:
         self.by_id: dict[int, int] = {}
         self.current_user = self.session_user = SUPERUSER
         self.path = DEFAULT_PATH
-        self.is_replica = False
+        self.constants: dict[object, tuple[Any, ...]] = {}
+        self.is_copy = self.is_replica = False
         self.last: int | None = None
         self.locker: RowLocker | None = None
         self.host: RoutineHost | None = None
@@ -148,6 +153,7 @@ class SessionValues:
         currval.
         """
         given = SessionValues()
+        given.is_copy = True
         given.by_id.update(self.by_id)
         given.last, given.path, given.work_memory = self.last, self.path, self.work_memory
         given.locker, given.host, given.is_replica = self.locker, self.host, self.is_replica
@@ -203,6 +209,7 @@ class SessionValues:
 
     def settings_changed(self) -> None:
         """The next copy must have the new settings."""
+        self.constants.clear()
         self.last_copy = None
         self.is_replica = self.settings is not None and self.settings.get("session_replication_role") == "replica"
 

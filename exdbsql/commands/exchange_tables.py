@@ -11,6 +11,7 @@ from exdbsql.engine.query.filters.predicates import local_predicate, row_filter
 from exdbsql.engine.query.filters.stored_text import to_stored
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, ProgrammingError
+from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import TableKind
 
@@ -50,13 +51,17 @@ class ExchangeTables:
         self._where[name] = condition
 
     def require(self, *privileges: str) -> None:
-        """Raise 42501 unless the role has all these privileges, and SELECT on each table with a condition."""
+        """Raise 42501 unless the role has all these privileges, and SELECT on each table with a condition.
+
+        Exchanges cannot apply policies, so the role must also bypass them.
+        """
         if self._dictionary.access.is_superuser(self._session.settings.current_user):
             self._session.require_superuser("exchange rows")  # fails if the session's role was dropped
             return
         for name in self.names:
             for privilege in (*privileges, "SELECT") if name in self._where else privileges:
                 self._session.require_privilege(self._dictionary.table(name), privilege)
+            require_unrestricted(self._dictionary, name, self._session.settings.current_user, "exchanging rows")
 
     def filters(self) -> dict[str, str]:
         """Return the stored text of each condition."""

@@ -28,9 +28,11 @@ from exdbsql.commands.syntax.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.stored_names import split_name, without_prefixes
+from exdbsql.schema.changes.policy_entries import security_of
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.policy_printer import row_security_sql
 from exdbsql.schema.model.printer import comment_sql, create_sequence_sql, create_table_sql, sequence_owner_sql
 from exdbsql.schema.model.table import Table
 
@@ -193,6 +195,7 @@ def _create_table(dictionary: Dictionary, name: str) -> str:
             *[f"{create_sequence_sql(s)};" for s in apart],
             create_table_sql(table, dictionary.indexes_of(name), owned),
             *[f"{sequence_owner_sql(s)};" for s in apart],
+            *[f"{sql};" for sql in row_security_sql(name, security_of(dictionary, name))],
             *[f"{comment};" for comment in comments],
         ]
     )

@@ -14,6 +14,7 @@ from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
 from exdbsql.schema.model.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.row_security import may_read_all_rows
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 
@@ -89,7 +90,7 @@ class Authorization:
         if self.identity is None:
             return self._block.dictionary().access
         private = None if transaction is None or self._block.has_outer_statement() else transaction.catalog
-        if transaction and private is not None and private.base.access is not self._engine.dictionary.access:
+        if transaction and private is not None and _has_other_rights(private.base, self._engine.dictionary):
             follow(self._engine, transaction, private)
             self._block.definitions_changed()
         access = self._block.dictionary().access
@@ -123,15 +124,19 @@ class Authorization:
                 access.require(view_owner or self._settings.current_user, key, privilege)
 
 
+def _has_other_rights(old: Dictionary, new: Dictionary) -> bool:
+    return old.access is not new.access or old.policies is not new.policies
+
+
 def redact_values(error: Error, dictionary: Dictionary, user: str) -> None:
-    """Remove keys and rows from an error about a table on which `user` lacks SELECT."""
+    """Remove keys and rows from an error about a table of which `user` may not read all rows."""
     if not isinstance(error, (IntegrityError, ConflictError)) or error.table is None or error.is_raised:
         return
     name = error.table
     table = dictionary.tables.get(name)
     if isinstance(error, IntegrityError) and table is not None and error.message.startswith("update or delete"):
         name = next((key.parent for key in table.foreign_keys if key.name == error.constraint), name)
-    if dictionary.access.allows(user, ObjectKey("table", name), "SELECT"):
+    if may_read_all_rows(dictionary, name, user):
         return
     error.detail = None
     if isinstance(error, ConflictError) and error.key is not None:

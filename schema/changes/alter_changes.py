@@ -25,6 +25,7 @@ from exdbsql.schema.changes.alter_rules import (
 )
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
+from exdbsql.schema.changes.policy_changes import set_row_security
 from exdbsql.schema.changes.table_changes import release_sequences, sequence_users, with_own_sequence
 from exdbsql.schema.changes.trigger_changes import require_no_constraint_trigger, set_firing
 from exdbsql.schema.changes.type_rules import in_use, require_types
@@ -53,6 +54,7 @@ from exdbsql.schema.model.ddl_actions import (
     SetFiring,
     SetIdentity,
     SetNotNull,
+    SetRowSecurity,
     SetType,
     StorageSetting,
     UseIndex,
@@ -361,6 +363,7 @@ _ACTIONS: dict[type[AlterAction], Callable[..., "Dictionary"]] = {
     SetType: _set_types,
     SetDefault: _set_default,
     SetFiring: set_firing,
+    SetRowSecurity: set_row_security,
     SetNotNull: _set_not_null,
     ValidateConstraint: _validate_constraint,
     AddIdentity: alter_identity.add_identity,

@@ -27,6 +27,7 @@ from exdbsql.schema.changes.object_changes import (
 from exdbsql.schema.changes.object_renames import rename_view
 from exdbsql.schema.changes.other_relations import for_actual_kind
 from exdbsql.schema.changes.ownership import authorize_ddl, set_view_options, with_owners
+from exdbsql.schema.changes.policy_changes import POLICY_CHANGES
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.routine_followers import with_followers
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
@@ -85,6 +86,7 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictiona
     CommentOn: comment_on,
     NoEffect: no_effect,
     **MATERIALIZED_VIEW_CHANGES,
+    **POLICY_CHANGES,
     ddl.CreateTrigger: trigger_changes.create_trigger,
     ddl.AlterTrigger: trigger_changes.rename_trigger,
     ddl.DropTrigger: trigger_changes.drop_trigger,

@@ -124,6 +124,8 @@ def _altered(dictionary: "Dictionary", statement: ddl.DdlStatement) -> list[Obje
             names = (statement.name,)
         case ddl.SetViewOptions(name):
             names = (name,)
+        case ddl.CreatePolicy() | ddl.AlterPolicy() | ddl.DropPolicy() | ddl.CommentOnPolicy():
+            names = (statement.relation,)
         case ddl.CreateIndex(index):
             names = (index.table,)
         case ddl.CreateView(view, or_replace):

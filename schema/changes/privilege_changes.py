@@ -17,6 +17,7 @@ from exdbsql.schema.base.stored_names import (
     stored_schema,
 )
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
+from exdbsql.schema.changes.policy_entries import with_policy_roles
 from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
 from exdbsql.schema.changes.routine_drops import without_owned_routines
 from exdbsql.schema.changes.routine_entries import routines_in
@@ -288,6 +289,7 @@ class _Changes(RoleChanges):
     def _drop_owned(self, action: actions.DropOwned) -> None:
         roles = action.roles
         owned = self._owned_by(roles)
+        self.dictionary = with_policy_roles(self.dictionary, dict.fromkeys(roles), self._database)
         self.dictionary = without_owned_routines(self.dictionary, owned, cascade=action.cascade)
         views = tuple(key.name for key in owned if key.kind == "table" and self.dictionary.tables[key.name].query)
         self.dictionary = self.dictionary.with_ddl(DropMaterializedView(views, True, action.cascade))

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.persistent_map import PersistentMap
+from exdbsql.schema.changes.policy_entries import policies_naming, with_policy_roles
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, SUPERUSER, Acl, Grant, ObjectKey, Role, denied
 from exdbsql.schema.model.access_actions import ConfigureRole, DefineRole, DropRoles, GrantRoles, RenameRole
@@ -113,6 +114,7 @@ class RoleChanges:
         access, old, new = self.access, action.name, action.new_name
         self._require_removable(old, "rename")
         self._require_new(new)
+        self.dictionary = with_policy_roles(self.dictionary, {old: new})
 
         def named(name: str) -> str:
             return new if name == old else name
@@ -163,6 +165,7 @@ class RoleChanges:
             for key, grants in self.access.defaults.items()
             if key.role == name or any(grant.grantee == name for grant in grants)
         ]
+        found += [f"target of {policy}" for policy in policies_naming(self.dictionary, (name,))]
         return sorted(found)
 
     def grant_roles(self, action: GrantRoles) -> None:

@@ -5,12 +5,14 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
+from exdbsql.schema.changes.policy_entries import with_policy
 from exdbsql.schema.changes.routine_entries import current, with_routines, with_triggers
 from exdbsql.schema.changes.routine_uses import Use, all_uses, described, uses_of
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import ROUTINE_KINDS, ObjectKey
 from exdbsql.schema.model.ddl_actions import AlterAction, DropColumn, DropConstraint, SetDefault
+from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.types.domain_types import Domain
@@ -50,7 +52,9 @@ def _holder(use: Use) -> str:
     owner = use.owner
     if isinstance(owner, Routine):
         return owner.key.name
-    return str(owner.relation if isinstance(owner, Trigger) else owner.table if use.place == "index" else owner.name)
+    return str(
+        owner.relation if isinstance(owner, Trigger | Policy) else owner.table if use.place == "index" else owner.name
+    )
 
 
 def require_unused(dictionary: "Dictionary", uses: Mapping[str, Sequence[Use]]) -> None:
@@ -73,6 +77,8 @@ def without_uses(dictionary: "Dictionary", uses: Iterable[Use]) -> "Dictionary":
         owner = use.owner
         if isinstance(owner, Routine):
             dictionary = without_routines(dictionary, [owner], cascade=True)
+        elif isinstance(owner, Policy):
+            dictionary = with_policy(dictionary, owner, None)
         elif isinstance(owner, Trigger):
             others = [one for one in dictionary.triggers.get(owner.relation, ()) if one.name != owner.name]
             dictionary = with_triggers(dictionary, owner.relation, others)

@@ -1,4 +1,4 @@
-"""Brings routines and triggers up to date after a statement has dropped or renamed relations, types or columns."""
+"""Brings routines, triggers and policies up to date after a statement has dropped or renamed relations, types or columns."""
 
 from collections.abc import Iterator
 from functools import partial
@@ -8,6 +8,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.changes.column_mentions import Mention, mentions
+from exdbsql.schema.changes.policy_followers import with_adapted_policies
 from exdbsql.schema.changes.routine_drops import require_unused, without_uses
 from exdbsql.schema.changes.routine_renames import with_followed_names, with_values
 from exdbsql.schema.changes.routine_uses import Use, database_of, described, entries_with
@@ -21,7 +22,7 @@ from exdbsql.schema.model.references import code_references, replaced
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.stored_texts import StoredText, texts_of, with_texts
+from exdbsql.schema.model.stored_texts import CODE_PARTS, StoredText, texts_of, with_texts
 from exdbsql.schema.model.table import Table
 
 if TYPE_CHECKING:
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 
 def with_followers(before: "Dictionary", after: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
     """`after`, in which routines and triggers have followed the statement. Raises 2BP01 if they prevent it."""
-    if not (after.routines or after.triggers):
+    if not (after.routines or after.triggers or after.policies):
         return after
     steps = statement.actions if isinstance(statement, ddl.AlterTable) else ()
     cascade = any(getattr(one, "cascade", False) for one in (statement, *steps))
@@ -45,7 +46,8 @@ def with_followers(before: "Dictionary", after: "Dictionary", statement: ddl.Ddl
             after = _with_renamed_column(before, after, name, old_name, new_name)
         case ddl.AlterType(name, ddl.RenameType(new_name)):
             types[name] = new_name
-    made = with_followed_names(before, after, relations, types)
+    made = with_adapted_policies(before, after, statement, cascade=cascade) if after.policies else after
+    made = with_followed_names(before, made, relations, types)
     for old, new in tables:
         if new is not None and old.name == new.name:
             made = _after_column_changes(before, made, old, new, statement, cascade=cascade)
@@ -64,7 +66,7 @@ def _require_valid_texts(before: "Dictionary", made: "Dictionary") -> None:
     parts = [(getattr(before, part), getattr(made, part)) for part in ("tables", "views", "types")]
     changed = [name for old, new in parts for name in old.changed_keys(new) if name in old and name in new]
     for part, key, value in entries_with(made, *((word, name) for name in changed for word in ("columns", "type"))):
-        for text in texts_of(part, value) if part in ("routines", "triggers") else ():
+        for text in texts_of(part, value) if part in CODE_PARTS else ():
             error = _binding_error(made, text)
             if error and not any(
                 _binding_error(before, one) for one in texts_of(part, value_of(before, part, key) or ())
@@ -97,7 +99,7 @@ def _after_drop(before: "Dictionary", made: "Dictionary", kind: str, name: str, 
     for part, _, value in entries_with(made, ("name", name), ("type", name), ("columns", name)):
         if part == "routines":
             by_type += [Use(one) for one in value if name in map(user_type_name, one.types)]
-        for text in texts_of(part, value) if part in ("routines", "triggers") else ():
+        for text in texts_of(part, value) if part in CODE_PARTS else ():
             if any(one.stored(_names(before, text)) == name for one in code_references(text.text)):
                 by_text.append(Use(text.owner))
     uses = [use for use in (*by_type, *by_text) if _applies(before, name, use.owner)]

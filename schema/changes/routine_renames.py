@@ -155,6 +155,10 @@ def with_followed_names(
         if part == "routines":
             overloads = with_texts(part, value, rewrite)
             made = with_values(made, part, key, tuple(_with_types(one, new_type) for one in overloads))
+        elif part == "policies":
+            name, security = relations.get(key, key), with_texts(part, value, rewrite)
+            security = replace(security, policies=tuple(replace(one, relation=name) for one in security.policies))
+            made = made.changed(policies=made.policies.without((key,)).set(name, security))
         elif part == "triggers":
             name = relations.get(key, key)
             triggers = tuple(replace(one, relation=name) for one in with_texts(part, value, rewrite))

@@ -10,6 +10,7 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.parts import value_of
+from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.routine_lookup import support_functions
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_calls import Call, calls_in
@@ -33,6 +34,8 @@ def described(dictionary: "Dictionary", use: Use) -> str:
     owner, place, member = use
     if isinstance(owner, Routine):
         return owner.description
+    if isinstance(owner, Policy):
+        return str(owner)
     if isinstance(owner, Trigger):
         return f"trigger {owner.name} on {dictionary.kind_of_relation(owner.relation).lower()} {owner.relation}"
     return {
@@ -54,7 +57,7 @@ def entries_with(dictionary: "Dictionary", *terms: Term) -> list[tuple[str, Any,
 
 def database_of(text: StoredText) -> str:
     """The database whose names a text uses."""
-    return split_name(text.owner.relation if isinstance(text.owner, Trigger) else text.owner.name)[0]
+    return split_name(text.owner.relation if isinstance(text.owner, Trigger | Policy) else text.owner.name)[0]
 
 
 def call_name(stored: str) -> str:

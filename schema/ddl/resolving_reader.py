@@ -34,7 +34,7 @@ from exdbsql.schema.sqlstate import (
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import invisible_type, names_folder_type, unreserved_folder
 
-_CODE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator", "trigger")
+_CODE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator", "trigger", "policy")
 _KINDS: Final = (
     *("table", "view", "sequence", "index", "type", "domain", "schema", "database", "column", "constraint"),
     *_CODE_KINDS,

@@ -9,7 +9,7 @@ from exdbsql.schema.types.token_reader import TokenReader
 
 _SUPPORTED: Final = (
     *("table", "index", "view", "sequence", "type", "temporary", "schema", "database"),
-    *("function", "procedure", "aggregate", "trigger", "extension"),
+    *("function", "procedure", "aggregate", "trigger", "policy", "extension"),
 )
 _OTHERS: Final = (
     "access method", "default privileges", "event trigger", "foreign data wrapper",

@@ -182,8 +182,17 @@ class SetFiring:
     includes_keys: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class SetRowSecurity:
+    """``ENABLE``, ``DISABLE``, ``FORCE`` or ``NO FORCE ROW LEVEL SECURITY``. None leaves a switch as it is."""
+
+    is_enabled: bool | None = None
+    is_forced: bool | None = None
+
+
 AlterAction: TypeAlias = (
-    SetFiring
+    SetRowSecurity
+    | SetFiring
     | AddColumn
     | DropColumn
     | AddConstraint

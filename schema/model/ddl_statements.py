@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, TypeAlias
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.access_actions import AccessAction
 from exdbsql.schema.model.ddl_actions import AlterAction
+from exdbsql.schema.model.policies import Command, PolicyClauses
 from exdbsql.schema.model.routines import Routine, RoutineName
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, View
@@ -455,6 +456,47 @@ class CommentOnRoutine(Statement):
 
 
 @dataclass(frozen=True, slots=True)
+class CreatePolicy(Statement):
+    """``CREATE POLICY``. A session sets `session_user`."""
+
+    name: str
+    relation: str
+    is_permissive: bool
+    command: Command
+    clauses: PolicyClauses
+    session_user: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class AlterPolicy(Statement):
+    """``ALTER POLICY``. A session sets `session_user`."""
+
+    name: str
+    relation: str
+    clauses: PolicyClauses
+    new_name: str | None = None
+    session_user: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DropPolicy(Statement):
+    """``DROP POLICY``."""
+
+    name: str
+    relation: str
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CommentOnPolicy(Statement):
+    """``COMMENT ON POLICY``."""
+
+    name: str
+    relation: str
+    text: str | None
+
+
+@dataclass(frozen=True, slots=True)
 class CreateTrigger(Statement):
     """``CREATE TRIGGER``."""
 
@@ -495,6 +537,7 @@ class CommentOnTrigger(Statement):
 
 
 RoutineStatement: TypeAlias = CreateRoutine | AlterRoutine | DropRoutine | CommentOnRoutine
+PolicyStatement: TypeAlias = CreatePolicy | AlterPolicy | DropPolicy | CommentOnPolicy
 TriggerStatement: TypeAlias = CreateTrigger | AlterTrigger | DropTrigger | CommentOnTrigger
 ExtensionStatement: TypeAlias = CreateExtension | AlterExtension | DropExtension | CommentOnExtension
 Drop: TypeAlias = DropTable | DropIndex | DropSequence | DropView
@@ -524,6 +567,7 @@ DdlStatement: TypeAlias = (
     | AccessChange
     | NamespaceStatement
     | ExtensionStatement
+    | PolicyStatement
     | RoutineStatement
     | TriggerStatement
 )

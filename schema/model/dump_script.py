@@ -36,7 +36,7 @@ class DumpScript:
     def __init__(self, dictionary: Dictionary, database: str) -> None:
         self.names = Names(dictionary, SearchPath(database, (PUBLIC_SCHEMA,)))
         self._database = database
-        parts = ("tables", "indexes", "types", "sequences", "views", "routines", "triggers")
+        parts = ("tables", "indexes", "types", "sequences", "views", "routines", "triggers", "policies")
         own: dict[str, Any] = {part: self._own(getattr(dictionary, part)) for part in parts}
         self._dictionary = Dictionary(**own, schemas=frozenset(), databases=PersistentMap())
         stored = {name: _loadable(table) for name, table in own["tables"].items() if table.query is None}

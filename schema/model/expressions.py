@@ -84,6 +84,14 @@ def trigger_condition(text: str) -> str:
     return canonical_text(text, "")
 
 
+def policy_expression(text: str) -> str:
+    """The canonical text of USING or WITH CHECK."""
+    for parameter in find_all(_parse(text), nodes.Parameter):
+        message = "parameters are not allowed in policy expressions"
+        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_PARAMETER, position=parameter.start, statement=text)
+    return canonical_text(text)
+
+
 def row_references(condition: str) -> list[tuple[str, str | None, nodes.ColumnRef | nodes.Star]]:
     """The row, the column (None for the whole row) and the node of each reference in a trigger's condition."""
     found = (node for node in walk(_parse(condition)) if isinstance(node, (nodes.ColumnRef, nodes.Star)))

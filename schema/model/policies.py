@@ -2,8 +2,10 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any, Literal
+from enum import Enum
+from typing import Any, Final, Literal, NamedTuple
 
+from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER
 
 Command = Literal["ALL", "SELECT", "INSERT", "UPDATE", "DELETE"]
@@ -27,6 +29,9 @@ class Policy:
     check: str | None = None
     comment: str | None = None
 
+    def __str__(self) -> str:
+        return f"policy {self.name} on table {self.relation}"
+
 
 @dataclass(frozen=True, slots=True)
 class RowSecurity:
@@ -35,6 +40,29 @@ class RowSecurity:
     is_enabled: bool = False
     is_forced: bool = False
     policies: tuple[Policy, ...] = ()
+
+
+NO_ROW_SECURITY: Final = RowSecurity()
+
+
+class RoleKeyword(Enum):
+    """A role that the session of a statement decides."""
+
+    CURRENT_USER = CURRENT_ROLE = 1
+    SESSION_USER = 2
+
+
+class PolicyClauses(NamedTuple):
+    """TO, USING and WITH CHECK, as far as a statement has them."""
+
+    roles: tuple[str | RoleKeyword, ...] = ()
+    using: str | None = None
+    check: str | None = None
+
+
+def policy_query(table: str, expression: str) -> str:
+    """A query in which the names of a policy's expression have their meaning. It ends with that expression."""
+    return f"SELECT 1 FROM {quote_name(table)} WHERE {expression}"
 
 
 def row_security_from_wire(packed: Any) -> RowSecurity:

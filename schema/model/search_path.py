@@ -52,6 +52,7 @@ class SearchPath(NamedTuple):
         default_database: the name by which clients know the default database.
         is_stored: whether the text is a stored definition, which may belong to any database.
         finds_operators: whether a symbol may mean a user-defined operator. Stored text uses their stored names.
+        row_security: the setting. Without it, a statement fails if policies apply.
     """
 
     database: str = ""
@@ -60,6 +61,7 @@ class SearchPath(NamedTuple):
     default_database: str = ""
     is_stored: bool = False
     finds_operators: bool = True
+    row_security: bool = True
 
 
 DEFAULT_PATH: Final = SearchPath()

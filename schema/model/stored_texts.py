@@ -1,21 +1,25 @@
 """A uniform view of the SQL text in the entries of a dictionary, and of the names in that text."""
 
 from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.base.copies import replace
+from exdbsql.schema.model.policies import Policy
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.types.domain_types import Domain
+
+CODE_PARTS: Final = ("routines", "triggers", "policies")
+"""The parts whose texts are brought up to date after the statement has changed the relations and types."""
 
 
 class StoredText(NamedTuple):
     """An expression, a query or a body in standard form.
 
     Attributes:
-        place: default, generated, check, query, index, domain default, domain check, argument, body or condition.
-        owner: the table, view, index, domain, routine or trigger.
+        place: default, generated, check, query, index, domain default, domain check, argument, body, condition or policy.
+        owner: the table, view, index, domain, routine, trigger or policy.
         member: the name of the column or constraint, or the position of the argument.
     """
 
@@ -59,6 +63,8 @@ def with_texts(part: str, value: Any, rewrite: Rewrite) -> Any:
             return replace(value, default=new(value.default, "domain default"), checks=checks)
         case "routines":
             return tuple(_routines(value, new))
+        case "policies":
+            return replace(value, policies=tuple(_policy(one, new) for one in value.policies))
         case "triggers":
             return tuple(_trigger(one, new) for one in value)
     return value
@@ -87,3 +93,8 @@ def _routines(overloads: tuple[Routine, ...], new: Callable[..., Any]) -> Iterat
 
 def _trigger(trigger: Trigger, new: Callable[..., Any]) -> Trigger:
     return replace(trigger, condition=new(trigger.condition, "condition", owner=trigger))
+
+
+def _policy(policy: Policy, new: Callable[..., Any]) -> Policy:
+    using, check = (new(text, "policy", owner=policy) for text in (policy.using, policy.check))
+    return replace(policy, using=using, check=check)

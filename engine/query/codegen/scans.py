@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.mvcc.term_search import Matches, StreamedMatches
@@ -257,6 +258,8 @@ class ScanCompiler:
         inner = Frame(self.module, [], {})
         name = self.streams.variable(plan.rel, plan.alias, inner)
         local = [f for f in plan.filters if used_rels(f) <= {plan.rel} and not needs_guard(f)]
+        if plan.is_barrier:
+            local = list(takewhile(local.__contains__, plan.filters))
         outer = [f for f in plan.filters if f not in local]
         table = self.module.name(f"hash_{plan.alias}")
         rows = self._one_pass(plan)

@@ -84,7 +84,7 @@ def show(expr: Any) -> str:
             return _constant(expr)
         case Call(args=()):
             return f"{expr.name}()"
-        case Call(name="cast", args=(arg,)):
+        case Call(name="cast" | "behind barrier", args=(arg,)):
             return show(arg)
         case Call(name="LIKE" | "ILIKE", args=(left, right)):
             return f"{show(left)} {expr.name} {show(right)}"

@@ -8,6 +8,7 @@ from exdbsql.engine.query.ir.expressions import (
     Column,
     Compare,
     Expr,
+    HasMatch,
     InArray,
     InList,
     InSubquery,
@@ -19,7 +20,20 @@ from exdbsql.engine.query.ir.expressions import (
 )
 from exdbsql.engine.query.ir.plan import Plan, used_rels, walk
 
-_LEAKPROOF: Final = (Coalesce, Column, Compare, InArray, InList, InSubquery, IsDistinct, IsNull, IsTruth, Logical, Not)
+_LEAKPROOF: Final = (
+    Coalesce,
+    Column,
+    Compare,
+    HasMatch,
+    InArray,
+    InList,
+    InSubquery,
+    IsDistinct,
+    IsNull,
+    IsTruth,
+    Logical,
+    Not,
+)
 
 
 def is_leakproof(condition: Expr, rel: int) -> bool:
@@ -27,7 +41,15 @@ def is_leakproof(condition: Expr, rel: int) -> bool:
     return all(map(_is_harmless, (p for p in walk(condition) if isinstance(p, (Expr, Plan)) and rel in used_rels(p))))
 
 
+def behind_barrier(condition: Expr, rel: int) -> Expr:
+    """A condition for a scan that hides rows. Unless it is leakproof, it gets a form that no access path can use."""
+    if is_leakproof(condition, rel):
+        return condition
+    return Call(condition.type, condition.nullable, "behind barrier", "({0})", (condition,), strict=False)
+
+
 def _is_harmless(node: Expr | Plan) -> bool:
-    if isinstance(node, Call):
-        return node.routine is None and (node.name == "== ANY" or (node.template == "{0}" and not node.checked))
+    if isinstance(node, Call) and node.routine is None:
+        is_ctid = node.template.startswith("row_identifier(")
+        return is_ctid or node.name == "== ANY" or (node.template == "{0}" and not node.checked)
     return isinstance(node, _LEAKPROOF)

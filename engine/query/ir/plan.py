@@ -165,6 +165,7 @@ class Scan(Plan):
 
     With `keyed`, each row ends with the hidden key of a table without a primary key.
     `ensured` has the conditions that `access` guarantees. Only a recheck evaluates them, so `walk` omits them.
+    `is_barrier` means that the first filters hide rows. No filter may then leave the scan or overtake another.
     """
 
     rel: int
@@ -175,13 +176,14 @@ class Scan(Plan):
     access: Access | None = None
     keyed: bool = False
     ensured: tuple[Expr, ...] = ()
+    is_barrier: bool = False
 
     def by(self, access: Access, ensured: Container[Expr]) -> Scan:
         """The scan with an access path that guarantees some of its filters."""
         filters, absorbed = list[Expr](), list[Expr]()
         for one in self.filters:
             (absorbed if one in ensured else filters).append(one)
-        return Scan(self.rel, self.table, self.alias, self.width, tuple(filters), access, self.keyed, tuple(absorbed))
+        return replace(self, filters=tuple(filters), access=access, ensured=tuple(absorbed))
 
 
 @immutable

@@ -12,6 +12,7 @@ from exdbsql.engine.txn.table_scan import StreamingScan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.types.codec import pack
 
 _BITS = 128
@@ -21,10 +22,11 @@ def table_digest(transaction: Transaction, name: str) -> str:
     """The digest of the rows that the transaction sees, and how many there are.
 
     Raises:
-        ProgrammingError: no such table (42P01), or no SELECT privilege (42501).
+        ProgrammingError: no such table (42P01), or no right to read all rows (42501).
     """
     store = transaction.table(name)
     transaction.access_to(name).require_use(transaction.given_values.current_user, ObjectKey("table", name), "SELECT")
+    require_unrestricted(transaction.dictionary, name, transaction.given_values.current_user, "table_digest")
     transaction.record_scan(store)
     total = count = 0
     for rows in StreamingScan(transaction, store, None, False).batches():

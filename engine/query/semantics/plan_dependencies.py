@@ -122,6 +122,8 @@ def _state(definitions: Catalog, names: Names, name: str) -> tuple[object, ...]:
             children,
             dictionary.sequences_of(name),
             dictionary.triggers.get(name),
+            (security := dictionary.policies.get(name)),
+            security and (access.roles, access.acl(ObjectKey("table", name)).owner),
         )
     if (view := dictionary.views.get(name)) is not None:
         options = [(name, option) in access.view_options for option in VIEW_OPTIONS]

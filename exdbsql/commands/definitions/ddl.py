@@ -25,7 +25,9 @@ from exdbsql.schema.errors import ConflictError, Error, NotSupportedError, Opera
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDatabase,
+    AlterPolicy,
     CreateDatabase,
+    CreatePolicy,
     CreateTableLike,
     DdlStatement,
     Drop,
@@ -47,6 +49,8 @@ def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText
         return
     ddl = with_session_settings(session, ddl)
     statement, text = replace(ddl.statement, role=session.settings.current_user), ddl.text
+    if isinstance(statement, CreatePolicy | AlterPolicy):
+        statement = replace(statement, session_user=session.settings.session_user)
     session.check_roles()
     if for_temporary(statement, session.permanent_dictionary) is not None:  # It needs no quorum and no log.
         if ddl.tag.startswith("CREATE"):

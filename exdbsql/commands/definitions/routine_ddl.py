@@ -23,6 +23,7 @@ from exdbsql.schema.base.stored_names import (
     split_name,
     without_prefixes,
 )
+from exdbsql.schema.changes.policy_entries import find_policy
 from exdbsql.schema.changes.routine_entries import current
 from exdbsql.schema.changes.routine_rules import completed
 from exdbsql.schema.changes.routine_uses import all_uses, described
@@ -35,6 +36,7 @@ from exdbsql.schema.model.ddl_statements import (
     CreateRoutine,
     CreateTrigger,
     DdlStatement,
+    DropPolicy,
     DropRoutine,
     DropTrigger,
     SettingChange,
@@ -135,10 +137,13 @@ def _without_position() -> Iterator[None]:
 
 def routine_notices(statement: DdlStatement, before: Dictionary) -> Iterator[Notice]:
     """The notices of a DROP that has succeeded: what was absent, and what has gone with the routines."""
-    if isinstance(statement, DropTrigger):
+    if isinstance(statement, DropTrigger | DropPolicy):
         name = statement.relation
         if name not in before.relation_names():
             yield _skipped(f'relation "{name}"')
+        elif isinstance(statement, DropPolicy):
+            if find_policy(before, name, statement.name) is None:
+                yield _skipped(f'policy "{statement.name}" for relation "{name}"')
         elif all(one.name != statement.name for one in before.triggers.get(name, ())):
             yield _skipped(f'trigger "{statement.name}" for relation "{name}"')
     if not isinstance(statement, DropRoutine):

@@ -22,6 +22,7 @@ from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.preemption import blocking
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.model.expressions import check_expression
+from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types import codec
@@ -58,6 +59,9 @@ class SegmentFunctions:
             raise ProgrammingError(f'"{name}" is a view, not a table', sqlstate=states.WRONG_OBJECT_TYPE)
         store = self._database.engine.table(stored)
         self._session.require_privilege(store.definition, "SELECT")
+        require_unrestricted(
+            self._database.engine.dictionary, stored, self._session.settings.current_user, "reading segments"
+        )
         if form not in (None, form_of(store, self._database.engine.dictionary)):
             raise altered(stored)
         return store

@@ -106,6 +106,10 @@ class Locking:
             return None
         return InheritedClause(clause, is_view or (self._inherited is not None and self._inherited.in_view))
 
+    def covers(self, alias: str) -> bool:
+        """Whether a clause applies to a table in FROM."""
+        return self._clause(alias) is not None
+
     def add_query(self, rel: int, inherited: InheritedClause) -> None:
         """Note a view or subquery that has inherited a clause."""
         self._below[rel] = inherited

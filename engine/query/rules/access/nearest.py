@@ -38,7 +38,7 @@ def nearest_of(sort: Sort) -> BatchUse | None:
 
 def threshold_of(scan: Scan) -> BatchUse | None:
     """The use of a batch form for a filter of a full scan that compares with a fixed number, or None."""
-    if scan.access is None and not scan.keyed:
+    if scan.access is None and not (scan.keyed or scan.is_barrier):
         for test in scan.filters:
             if isinstance(test, Compare) and test.op[0] in "<>" and DOUBLE in (test.left.type, test.right.type):
                 own = frozenset((scan.rel,))
@@ -87,7 +87,7 @@ def _scans(plan: Plan) -> Iterator[Scan]:
     pending = [plan]
     while pending:
         match pending.pop():
-            case Scan(keyed=False) as scan:
+            case Scan(keyed=False, is_barrier=False) as scan:
                 yield scan
             case Filter(child=child) | Join(kind="left", left=child):
                 pending.append(child)

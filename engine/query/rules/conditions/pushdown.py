@@ -16,6 +16,7 @@ from dataclasses import replace
 from functools import partial, reduce
 
 from exdbsql.engine.query.ir.expressions import Coalesce, Column, Compare, Expr, conjuncts
+from exdbsql.engine.query.ir.leakproof import behind_barrier
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Filter,
@@ -63,6 +64,10 @@ def push(plan: Plan, conditions: list[Expr]) -> Plan:
     if isinstance(plan, Join) and (staying := [c for c in conditions if _stays_at(plan, c)]):
         return Filter(push(plan, [c for c in conditions if c not in staying]), tuple(staying))
     match plan:
+        case Scan(is_barrier=True):
+            return replace(
+                plan, filters=(*plan.filters, *(behind_barrier(c, plan.rel) for c in _volatile_last(conditions)))
+            )
         case Scan():
             return replace(plan, filters=_volatile_last((*plan.filters, *conditions)))
         case Filter(is_one_time=True):

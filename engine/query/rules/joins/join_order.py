@@ -186,7 +186,7 @@ def _with_ordered_input(node: Plan, statistics: Statistics, first: int | None, w
 def _take_costly_filters(relation: Relation) -> list[Expr]:
     """Remove and return the filters that run a subquery for each row of a table that is not nullable."""
     scan = relation.plan
-    if not isinstance(scan, Scan) or not relation.can_lead or not holds_plan(scan.filters):
+    if not isinstance(scan, Scan) or scan.is_barrier or not relation.can_lead or not holds_plan(scan.filters):
         return []
     costly = [one for one in scan.filters if scan.rel in used_rels(_subqueries(one))]
     relation.plan = replace(scan, filters=tuple(one for one in scan.filters if one not in costly))

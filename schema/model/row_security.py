@@ -1,0 +1,48 @@
+"""Decides to whom row-level security applies, and with which policies."""
+
+from typing import TYPE_CHECKING
+
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.access import PUBLIC, ObjectKey, denied
+from exdbsql.schema.model.policies import Policy
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def is_restricted(dictionary: "Dictionary", table: str, role: str) -> bool:
+    """Whether the policies of a table decide which rows a role may use, as ``row_security_active`` tells."""
+    security, access = dictionary.policies.get(table), dictionary.access
+    if security is None or not security.is_enabled:
+        return False
+    if role in access.roles and not access.roles[role].attributes.isdisjoint(("superuser", "bypassrls")):
+        return False
+    return security.is_forced or not access.owns(role, ObjectKey("table", table))
+
+
+def may_read_all_rows(dictionary: "Dictionary", table: str, role: str) -> bool:
+    """Whether a role may see values that do not pass through a plan, such as the keys in an error."""
+    return dictionary.access.allows(role, ObjectKey("table", table), "SELECT") and not is_restricted(
+        dictionary, table, role
+    )
+
+
+def policies_of(dictionary: "Dictionary", table: str, role: str) -> list[Policy]:
+    """The policies of a table that name PUBLIC, or a role whose privileges `role` has."""
+    roles = {PUBLIC, *dictionary.access.memberships(role, inherited=True)}
+    return [one for one in dictionary.policies[table].policies if not roles.isdisjoint(one.roles)]
+
+
+def require_unrestricted(dictionary: "Dictionary", table: str, role: str, operation: str) -> None:
+    """Raise 42501 if policies apply to a role. It guards each operation that uses all rows of a table."""
+    if is_restricted(dictionary, table, role):
+        raise would_be_affected(dictionary, table, role, operation)
+
+
+def would_be_affected(dictionary: "Dictionary", table: str, role: str, operation: str) -> ProgrammingError:
+    """The error for an operation that must not omit rows."""
+    error = denied(f'{operation} would be affected by row-level security policy for table "{bare_name(table)}"')
+    if dictionary.access.owns(role, ObjectKey("table", table)):
+        error.hint = "To disable the policy for the table's owner, use ALTER TABLE NO FORCE ROW LEVEL SECURITY."
+    return error
