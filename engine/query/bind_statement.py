@@ -66,6 +66,7 @@ def result_columns(tree: syntax.Statement, context: StatementContext) -> tuple[O
 def _procedure_call(node: syntax.Call, context: StatementContext) -> BoundStatement:
     """A query of one row, which has the inputs of a procedure."""
     binder = ExpressionBinder(context, Scope(context), QueryBinder(context), "CALL arguments")
+    context.names.require_database(node.database)
     context.procedure, args = routine_calls.procedure(binder, node)
     if any(isinstance(part, Plan) for part in walk(tuple(args))):
         raise NotSupportedError("cannot use subquery in CALL argument")

@@ -185,6 +185,10 @@ class RoutineHost(Protocol):
         """Move a cursor "forward", "backward", "absolute" or "relative". A count of None means ALL."""
         ...
 
+    def current_key(self, txn: "Transaction", name: str, table: str, changes_key: bool) -> tuple[Any, ...]:
+        """The primary key or the ``ctid`` of the row of a table that a cursor is on."""
+        ...
+
     def close_cursor(self, name: str) -> None:
         """Close a cursor of the session."""
         ...

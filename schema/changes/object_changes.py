@@ -153,7 +153,8 @@ def create_view(dictionary: "Dictionary", stmt: CreateView) -> "Dictionary":
     if read_relations(stmt.view.query) & views_reading(dictionary, {name}):
         message = f"view {name} would read itself through another view"
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
-    made = dictionary.changed(views=dictionary.views.set(name, stmt.view))
+    view = replace(stmt.view, defaults=dictionary.views.get(name, stmt.view).defaults)
+    made = dictionary.changed(views=dictionary.views.set(name, view))
     return with_replaced_view(dictionary, made, name) if name in dictionary.views else made
 
 

@@ -52,7 +52,8 @@ def _rename_view_column(dictionary: "Dictionary", view: View, old: str, new: str
     if new in names:
         message = f'column "{new}" of relation "{view.name}" already exists'
         raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_COLUMN)
-    renamed = replace(view, columns=tuple(new if name == old else name for name in names))
+    defaults = tuple(sorted((new if name == old else name, text) for name, text in view.defaults))
+    renamed = replace(view, columns=tuple(new if name == old else name for name in names), defaults=defaults)
     comments = moved_comments(dictionary, {CommentKey("COLUMN", view.name, old): CommentKey("COLUMN", view.name, new)})
     made = dictionary.changed(views=dictionary.views.set(view.name, renamed), comments=comments)
     return with_adapted_views(dictionary, made, RelationChange(view.name, view.name, {old: new}))

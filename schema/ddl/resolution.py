@@ -4,6 +4,7 @@ A statement on the schema public of the default database keeps its text.
 """
 
 from collections.abc import Sequence
+from itertools import islice
 
 from exdbsql.schema.base.identifiers import MAX_NAME_BYTES, quote_name
 from exdbsql.schema.base.statements import split_tokens
@@ -20,7 +21,9 @@ from exdbsql.schema.model.references import (
     replaced,
 )
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.stored_calls import calls_in, implied_label
+from exdbsql.schema.model.stored_calls import calls_in, implied_label, trees
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.type_names import user_array_element
 
 __all__ = ["ResolvingReader", "resolved_ddl"]
@@ -45,8 +48,9 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
     for start, end in reader.slices:
         with within(reader, start):  # The parser has not yet read the expressions beside a LIKE clause.
             references_in(text[start:end])
-    if casts := {(start, end): new for start, end in reader.slices if (new := _with_casts(text[start:end], names))}:
-        return resolved_ddl(replaced(text, casts), names)
+    for rewrite in (_without_databases, _with_casts):
+        if edits := {(start, end): new for start, end in reader.slices if (new := rewrite(text[start:end], names))}:
+            return resolved_ddl(replaced(text, edits), names)
     for start, end in sorted(reader.slices):
         for reference in references_in(text[start:end]):
             reader.resolve(reference.shifted(start))
@@ -55,6 +59,24 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
     if names.has_operators:
         reader.replacements |= operator_edits(text, reader.slices, reader.replacements, names)
     return replaced(text, reader.replacements), None if reader.replacements else statement
+
+
+def _without_databases(text: str, names: Names) -> str | None:
+    """The text without the database in the names of columns, functions and types, or None if it has none."""
+    edits = {}
+    for offset, tree in trees(text) if text.count(".") > 1 else ():
+        for node in walk(tree):
+            match node:
+                case (
+                    nodes.Call(database=str(name))
+                    | nodes.ColumnRef(parts=(name, _, _, _))
+                    | nodes.Star(parts=(name, _, _))
+                    | nodes.TypeName(parts=(name, _, _))
+                ):
+                    names.require_database(name)
+                    first, dot = islice(scan(text, offset + node.start), 2)
+                    edits[first.start, dot.end] = " "
+    return replaced(text, edits) if edits else None
 
 
 def _with_casts(text: str, names: Names) -> str | None:

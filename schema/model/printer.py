@@ -152,10 +152,12 @@ def options_sql(options: Iterable[tuple[str, str]]) -> str:
 
 
 def create_view_sql(view: View) -> str:
-    """``CREATE [TEMPORARY] VIEW name (columns) AS query``, without a semicolon."""
+    """CREATE VIEW and the statements for its defaults, without the last semicolon."""
     columns = f" ({quote_names(view.columns)})" if view.columns else ""
     kind = "TEMPORARY " if view.is_temporary else ""
-    return f"CREATE {kind}VIEW {quote_name(view.name)}{columns} AS {view.query}"
+    name, check = quote_name(view.name), view.check_option and f" WITH {view.check_option.upper()} CHECK OPTION"
+    defaults = (f"ALTER VIEW {name} ALTER {quote_name(column)} SET DEFAULT {text}" for column, text in view.defaults)
+    return ";\n".join((f"CREATE {kind}VIEW {name}{columns} AS {view.query}{check}", *defaults))
 
 
 def create_sequence_sql(sequence: Sequence) -> str:

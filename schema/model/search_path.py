@@ -307,6 +307,11 @@ class Names:
         ):
             self.dictionary.access.require(self.path.user, key, "USAGE")
 
+    def require_database(self, name: str | None) -> None:
+        """Raise 0A000 if a qualified name has another database than the session's."""
+        if name is not None and not self._is_own_database(name):
+            raise NotSupportedError(f'cross-database references are not implemented: "{name}"')
+
     def _is_own_database(self, name: str) -> bool:
         return name == (self.path.database or self.path.default_database)
 
@@ -362,6 +367,9 @@ class _VisibleTypes(TypeScope):
 
     def reaches(self, folder: Manifest, schema: str | None) -> bool:
         return self._names.reaches(folder, schema)
+
+    def require_database(self, name: str) -> None:
+        self._names.require_database(name)
 
     def __getitem__(self, spelling: str) -> SqlType:
         names = self._names

@@ -377,6 +377,11 @@ class View:
     check_option: str = ""
     defaults: tuple[tuple[str, str], ...] = ()
 
+    @property
+    def has_write_options(self) -> bool:
+        """Whether it has a field that needs feature level 3."""
+        return bool(self.check_option or self.defaults)
+
 
 @dataclass(frozen=True, slots=True)
 class CommentKey:

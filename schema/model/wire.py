@@ -209,14 +209,17 @@ def sequence_from_wire(packed: Any) -> Sequence:
 
 
 def view_to_wire(view: View) -> list[Any]:
-    """name, query, names of columns."""
-    return [view.name, view.query, list(view.columns)]
+    """name, query, names of columns. The check option and the defaults follow only if there are any."""
+    options = [view.check_option, list(map(list, view.defaults))] if view.has_write_options else []
+    return [view.name, view.query, list(view.columns), *options]
 
 
 def view_from_wire(packed: Any) -> View:
     """The view of name, query, names of columns."""
-    name, query, columns = packed
-    return View(_text(name), _text(query), tuple(map(_text, columns)))
+    name, query, columns, *options = packed
+    check_option, pairs = options or ("", ())
+    defaults = tuple((_text(column), _text(text)) for column, text in pairs)
+    return View(_text(name), _text(query), tuple(map(_text, columns)), False, _text(check_option), defaults)
 
 
 def _validity(constraint: Check | ForeignKey) -> list[bool]:

@@ -96,6 +96,13 @@ class Star(Expression):
 
 
 @dataclass(slots=True, eq=False, repr=False)
+class CurrentOf(Expression):
+    """``CURRENT OF cursor``, which is the whole WHERE clause of UPDATE or DELETE."""
+
+    cursor: str
+
+
+@dataclass(slots=True, eq=False, repr=False)
 class ValueKeyword(Expression):
     """A function that is written as a keyword, such as ``current_date``, ``localtimestamp(3)`` or ``user``."""
 
@@ -436,6 +443,7 @@ class Call(Expression):
     order: Sequence[SortKey] = ()
     filter: Expression | None = None
     over: Window | None = None
+    database: str | None = None
 
 
 @dataclass(slots=True, eq=False, repr=False)

@@ -139,6 +139,10 @@ class CatalogSource(ABC):
         """The source of the system relations themselves. Only ``information_schema`` needs the database's name."""
 
     @abstractmethod
+    def accepted_changes(self, name: str, column: int | None = None, *, with_triggers: bool = False) -> frozenset[str]:
+        """Which of INSERT, UPDATE and DELETE a relation accepts, for the column with a number or for any."""
+
+    @abstractmethod
     def view_columns(self, name: str) -> tuple[Column, ...]:
         """The columns of a view."""
 

@@ -12,7 +12,7 @@ from functools import partial
 
 from exdbsql.engine.query.codegen.module import Frame, indented
 from exdbsql.engine.query.codegen.streams import StreamCompiler
-from exdbsql.engine.query.ir.expressions import Call, Column, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Expr, true
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, ProjectSet, Scan, rewrite, used_rels
 from exdbsql.engine.query.library.row_versions import NEWER_VERSION
 from exdbsql.engine.query.rules.joins.join_keys import keys_as_conditions
@@ -32,6 +32,8 @@ def recheck(streams: StreamCompiler, plan: Plan, frame: Frame, changed: Mapping[
 
 def _newer_ctid(changed: Mapping[int, str], frame: Frame, expr: Expr) -> Expr | None:
     """In PostgreSQL, a newer version has another ``ctid``. Job queues rely on that to claim a row only once."""
+    if isinstance(expr, Compare) and isinstance(expr.right, Call) and expr.right.name == "current_of":
+        return true()  # A cursor follows its row.
     if not (isinstance(expr, Call) and "row_identifier" in dict(expr.names)):
         return None
     for rel in used_rels(expr).intersection(changed):

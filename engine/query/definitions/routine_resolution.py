@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
+from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.definitions import new_expression, stored_expression
 from exdbsql.engine.query.binder.printing.qualified_operators import with_qualified_operators
 from exdbsql.engine.query.binder.queries.query import QueryBinder
@@ -76,6 +77,8 @@ def _bound(
         assigned(context, node, value, base_and_domain(routine_type(dictionary, kind))[0], "")
     if place == "domain default":
         assigned(context, node, value, owner.base, "")
+    elif place == "default" and name in dictionary.views:
+        assigned(context, node, value, view_as_table(dictionary, owner).column(member).type, member)
     yield -len(_SELECT), node, context
 
 

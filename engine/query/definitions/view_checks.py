@@ -1,10 +1,14 @@
 """Checks that views still bind after CREATE VIEW or a change to the objects that they use."""
 
-from exdbsql.engine.query.binder.definitions import check_view
+from exdbsql.engine.query.binder import definitions
+from exdbsql.engine.query.binder.changes.triggers import view_as_table
+from exdbsql.engine.query.binder.changes.view_rules import NO_COLUMNS, simple_view
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.changes.table_changes import views_reading
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.sqlstate import UNDEFINED_COLUMN
 
 
 def check_views(before: Dictionary, made: Dictionary) -> None:
@@ -24,6 +28,22 @@ def check_views(before: Dictionary, made: Dictionary) -> None:
             bind_stored(check_view, view, made)
         else:
             check_view(view, made)
+
+
+def check_view(view: View, dictionary: Dictionary) -> list[str]:
+    """Check the query, the defaults and the check option of one view. Return its column names."""
+    names = definitions.check_view(view, dictionary)
+    for column, _ in view.defaults:
+        if column not in names:
+            message = f'column "{column}" of relation "{view.name}" does not exist'
+            raise ProgrammingError(message, sqlstate=UNDEFINED_COLUMN)
+        definitions.bound_default(dictionary, view_as_table(dictionary, view), names.index(column))
+    if view.check_option:
+        simple = simple_view(dictionary, view)
+        if isinstance(simple, str) or not simple.has_updatable_column:
+            hint = simple if isinstance(simple, str) else NO_COLUMNS
+            raise NotSupportedError("WITH CHECK OPTION is supported only on automatically updatable views", hint=hint)
+    return names
 
 
 def _affected_views(before: Dictionary, made: Dictionary) -> set[str]:

@@ -1,8 +1,10 @@
 """The queries and changes of routines. They take the steps of :mod:`exdbsql.session.pipeline`, up to the run."""
 
 from collections.abc import Sequence
+from copy import copy
 from typing import Any
 
+from exdbsql.commands.cursor_keys import KeyedQuery, keyed_query
 from exdbsql.commands.planning.procedures import plan_do
 from exdbsql.commands.planning.statement_cache import PlannedStatement, StatementCache
 from exdbsql.common.result import Shape
@@ -14,7 +16,7 @@ from exdbsql.engine.txn.routine_host import Columns, Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.statements import first_keywords
-from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.routines.call_stack import CallStack
@@ -50,6 +52,7 @@ class NestedPlan:
         self._engine, self._consistency = session.engine, session.consistency
         self._cache: StatementCache | None = None
         self._bound: Bound | None = None
+        self._keyed: tuple[PlannedStatement, KeyedQuery] | None = None
         self._is_repeated, self._is_dynamic = False, is_dynamic
         self.plan()
 
@@ -93,6 +96,24 @@ class NestedPlan:
     def shape(self) -> Shape:
         """The kind and columns of the result."""
         return self.planned.shape
+
+    def with_keys(self) -> KeyedQuery:
+        """The query for a cursor. Its plan takes the same values as this one."""
+        planned = self.plan()
+        if self._keyed is None or self._keyed[0] is not planned:
+            self._keyed = (
+                planned,
+                keyed_query(self.sql, self.shape, self._session.names, self._for_text, in_routine=True),
+            )
+        return self._keyed[1]
+
+    def _for_text(self, sql: str) -> "NestedPlan":
+        other = copy(self)
+        other.sql, other._bound, other._keyed = sql, None, None
+        other.plan()
+        if other.uses != self.uses:
+            raise ProgrammingError("a variable hides a key column")
+        return other
 
     def with_tables(self, values: tuple[Any, ...]) -> tuple[Any, ...]:
         """The parameters of the plan."""

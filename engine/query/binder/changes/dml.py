@@ -9,6 +9,7 @@ from typing import TypeVar
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.changes.assignments import InsertedRows, Value, updated_row, values_of
 from exdbsql.engine.query.binder.changes.conflict_targets import arbiters
+from exdbsql.engine.query.binder.changes.current_of import current_of
 from exdbsql.engine.query.binder.changes.triggers import firing, view_as_table
 from exdbsql.engine.query.binder.changes.view_assignments import InsertedViewRows, base_names, updated_view_row
 from exdbsql.engine.query.binder.changes.view_targets import TargetViews
@@ -227,7 +228,7 @@ class ChangeBinder:
         """UPDATE ... SET ... [FROM ...] [WHERE ...]."""
         scope, source = self._joined(node.from_)
         new_row = self.updated_row(self.binder(scope, "UPDATE"), node.assignments)
-        source = self._filtered(node.where, scope, source)
+        source = self._filtered(node, scope, source)
         returning = self.returning(node, scope)
         update = Update(self.row, source, self.target.rel, self.key(), new_row, bool(node.from_), returning)
         return self.with_triggers(update, node.assignments)
@@ -235,7 +236,7 @@ class ChangeBinder:
     def delete(self, node: syntax.Delete) -> Delete:
         """DELETE FROM ... [USING ...] [WHERE ...]."""
         scope, source = self._joined(node.from_)
-        source = self._filtered(node.where, scope, source)
+        source = self._filtered(node, scope, source)
         returning = self.returning(node, scope)
         return self.with_triggers(Delete(self.row, source, self.target.rel, self.key(), bool(node.from_), returning))
 
@@ -254,9 +255,14 @@ class ChangeBinder:
             raise self.context.error(from_[0], message, sqlstate.INVALID_COLUMN_REFERENCE)
         return scope, Join("inner", self.scan, others, ())
 
-    def _filtered(self, where: syntax.Expression | None, scope: Scope, source: Plan) -> Plan:
-        if where is None:
+    def _filtered(self, node: syntax.Update | syntax.Delete, scope: Scope, source: Plan) -> Plan:
+        if (where := node.where) is None:
             return source
+        if isinstance(where, syntax.CurrentOf):
+            if self.views.layers or self.row.is_view:
+                raise self.context.unsupported(where, "WHERE CURRENT OF on a view")
+            assigned = self.assigned(node.assignments) if isinstance(node, syntax.Update) else ()
+            return Filter(source, tuple(current_of(self.context, where, replace(self.target, on_read=None), assigned)))
         conditions = self.views.guarded(conjuncts(self.binder(scope, "WHERE").condition(where)), self.target.rel)
         if isinstance(source, Filter):
             return Filter(source.child, (*source.conditions, *conditions))

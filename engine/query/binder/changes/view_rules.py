@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache, partial
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.binder.changes.triggers import has_instead_of
@@ -88,15 +89,23 @@ def _computation(plan: p.Plan | None, *, is_sorted: bool) -> str | None:
     return None if plan is None else _COMPUTATIONS[type(plan)]
 
 
-@recursive
-def supported_events(
-    dictionary: Dictionary, relation: Table | View, with_triggers: bool, positions: set[int] | None = None
-) -> frozenset[str]:
-    """The changes that a relation accepts. INSERT and UPDATE must be able to assign a column at one of `positions`."""
-    if isinstance(relation, Table):
-        return EVENTS if relation.query is None else frozenset()
-    events = frozenset(one for one in EVENTS if with_triggers and has_instead_of(dictionary, relation, one))
-    if isinstance(simple := simple_view(dictionary, relation), str):
-        return events
-    below = {to for at, to in enumerate(simple.positions) if to is not None and (positions is None or at in positions)}
-    return events | supported_events(dictionary, simple.base, with_triggers, below) & (EVENTS if below else {"DELETE"})
+class Updatability:
+    """Answers the system catalogs. Each view is bound once."""
+
+    def __init__(self, dictionary: Dictionary) -> None:
+        self._dictionary = dictionary
+        self._simple_view = cache(partial(simple_view, dictionary))
+
+    @recursive
+    def events(self, name: str, with_triggers: bool, positions: set[int] | None) -> frozenset[str]:
+        """The changes that a relation accepts. INSERT and UPDATE must be able to assign one of the `positions`."""
+        dictionary = self._dictionary
+        if (view := dictionary.views.get(name)) is None:
+            return EVENTS if name in dictionary.tables and dictionary.tables[name].query is None else frozenset()
+        events = frozenset(one for one in EVENTS if with_triggers and has_instead_of(dictionary, view, one))
+        if isinstance(simple := self._simple_view(view), str):
+            return events
+        below = {
+            to for at, to in enumerate(simple.positions) if to is not None and (positions is None or at in positions)
+        }
+        return events | (self.events(simple.base.name, with_triggers, below) & (EVENTS if below else {"DELETE"}))

@@ -50,6 +50,7 @@ _VARIADIC_FORMS: Final = frozenset({"concat", "concat_ws", "num_nulls", "num_non
 def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """Bind a call of any kind."""
     context, clause = binder.context, binder.clause
+    context.names.require_database(node.database)
     match = None
     if context.dictionary.routines and not (node.is_sql_form or _is_typed_literal(context, node)):
         match = routine_lookup.find(binder, node, is_built_in=_is_built_in(context, node))

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
+from exdbsql.engine.query.binder.changes.view_rules import Updatability
 from exdbsql.engine.query.binder.printing.deparse import ARGUMENTS_ID, deparse
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
@@ -53,6 +54,7 @@ class BoundSource(CatalogSource):
     def __init__(self, names: Names) -> None:
         super().__init__(names)
         self._columns: dict[str, tuple[Column, ...]] = {}
+        self._updatability = Updatability(self.dictionary)
 
     def system(self, database: str = "") -> CatalogSource:
         from exdbsql.engine.query.binder.system.system_source import system_source  # It extends this class.
@@ -68,8 +70,12 @@ class BoundSource(CatalogSource):
         return self._columns[name]
 
     def view_columns(self, name: str) -> tuple[Column, ...]:
-        declared, columns = self.dictionary.views[name].columns, self._query_columns(name)
-        return *(Column(new, old.type) for new, old in zip(declared, columns, strict=False)), *columns[len(declared) :]
+        view, columns = self.dictionary.views[name], self._query_columns(name)
+        names, defaults = (*view.columns, *(one.name for one in columns[len(view.columns) :])), dict(view.defaults)
+        return tuple(replace(old, name=new, default=defaults.get(new)) for new, old in zip(names, columns, strict=True))
+
+    def accepted_changes(self, name: str, column: int | None = None, *, with_triggers: bool = False) -> frozenset[str]:
+        return self._updatability.events(name, with_triggers, None if column is None else {column - 1})
 
     def used_columns(self, query: str, relation: str) -> list[int]:
         if relation not in self.dictionary.tables and relation not in self.dictionary.views:

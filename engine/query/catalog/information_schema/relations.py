@@ -38,7 +38,7 @@ def tables(source: CatalogSource) -> Rows:
     for name in standard_relations(source):
         if sees(source, name):
             kind = "VIEW" if name in source.views else "LOCAL TEMPORARY" if is_temporary_name(name) else "BASE TABLE"
-            flags = row(is_insertable_into=yes(kind != "VIEW"), is_typed="NO")
+            flags = row(is_insertable_into=yes("INSERT" in source.accepted_changes(name)), is_typed="NO")
             yield row(**named("table", source.full_name(name)), table_type=kind, **flags)
 
 
@@ -49,7 +49,9 @@ def views(source: CatalogSource) -> Rows:
         if sees(source, name):
             flags = (yes((name, event) in replaced) for event in ("UPDATE", "DELETE", "INSERT"))
             definition = source.query_sql(name) if owns(source, name) else None
-            yield *source.full_name(name), definition or None, "NONE", "NO", "NO", *flags
+            changes, check = source.accepted_changes(name), source.views[name].check_option.upper() or "NONE"
+            automatic = yes(changes >= {"UPDATE", "DELETE"}), yes("INSERT" in changes)
+            yield *source.full_name(name), definition or None, check, *automatic, *flags
 
 
 def columns(source: CatalogSource) -> NamedRows:
@@ -71,7 +73,7 @@ def _columns_of(source: CatalogSource, name: str) -> NamedRows:
             **(named("domain", source.full_name(column.domain.name)) if column.domain else {}),
             dtd_identifier=str(position), is_self_referencing="NO", **_identity(column, owned.get((name, column.name))),
             is_generated="ALWAYS" if column.generated else "NEVER", generation_expression=column.generated and text,
-            is_updatable=yes(table),
+            is_updatable=yes(table or "UPDATE" in source.accepted_changes(name, position)),
         )  # fmt: skip
 
 

@@ -1,0 +1,79 @@
+"""Makes a cursor return the keys of its rows, which WHERE CURRENT OF needs.
+
+A cursor is updatable for the tables that it locks. Without a locking clause, it must read one table and not group it.
+Key columns that the query lacks are appended to its select list, and the cursor hides them.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, NamedTuple
+
+from exdbsql.common.result import Shape
+from exdbsql.engine.query.semantics.scope import alias_of
+from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import parse_statement
+from exdbsql.schema.syntax.tree import walk
+
+
+class KeyedQuery(NamedTuple):
+    """The query that a cursor runs.
+
+    Attributes:
+        keys: by table ID, the positions of its primary key or ``ctid`` in a result row.
+        plan: that of `sql`, if it has additional columns.
+    """
+
+    sql: str
+    keys: Mapping[int, list[int]]
+    plan: Any = None
+
+
+def keyed_query(sql: str, shape: Shape, names: Names, plan: Callable[[str], Any], *, in_routine: bool) -> KeyedQuery:
+    """Add keys to a valid query whose result has this shape. `plan` plans another text."""
+    query = _ungrouped_select(sql, in_routine) if shape.kind == "SELECT" else None
+    if query is None:
+        return KeyedQuery(sql, {})
+    items = [(names.relation(item.parts), item) for item in _updatable_items(query)]
+    origins = [column.origin if _reads_one_table(query) else None for column in shape.columns or ()]
+    keys, added = dict[int, list[int]](), ""
+    for name, item in items:
+        table = names.dictionary.tables.get(name)
+        if table is None or sum(name == other for other, _ in items) > 1:
+            continue
+        renamed = [column.name for column in item.alias.columns] if item.alias else []
+        columns = [*renamed, *table.column_names[len(renamed) :], "ctid"]
+        for at in table.key_positions or [len(table.columns)] * (columns.count("ctid") == 1):
+            if (origin := (names.dictionary.oid_of.relation(name), at + 1)) not in origins:
+                origins.append(origin)
+                added += f', {quote_name(alias_of(item))}.{quote_name(columns[at])} AS "cursor key" '
+            keys.setdefault(table.id, []).append(origins.index(origin))
+    end = query.targets[-1].end
+    text = sql[:end] + added + sql[end:]
+    try:
+        return KeyedQuery(text, keys, plan(text) if added else None)
+    except ProgrammingError:  # Only binding shows whether the query has an aggregate.
+        return KeyedQuery(sql, {})
+
+
+@text_cache(64)
+def _ungrouped_select(sql: str, in_routine: bool) -> syntax.Select | None:
+    query = parse_statement(sql, in_routine=in_routine).tree
+    if not isinstance(query, syntax.Select) or query.is_distinct or query.distinct_on or query.group or query.having:
+        return None
+    return query if query.targets and (query.locks or _reads_one_table(query)) else None
+
+
+def _reads_one_table(query: syntax.Select) -> bool:
+    return len(query.from_) == 1 and isinstance(query.from_[0], syntax.TableRef)
+
+
+def _updatable_items(query: syntax.Select) -> Iterator[syntax.TableRef]:
+    common = [(table.name,) for table in query.with_.tables] if query.with_ else []
+    for item in (one for top in query.from_ for one in walk(top, lambda node: isinstance(node, syntax.Join))):
+        if isinstance(item, syntax.TableRef) and item.parts not in common:
+            is_locked = any(not lock.tables or alias_of(item) in map(alias_of, lock.tables) for lock in query.locks)
+            if is_locked or not query.locks:
+                yield item
