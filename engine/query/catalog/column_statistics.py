@@ -8,7 +8,7 @@ from exdbsql.engine.query.catalog import sizes
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.engine.query.catalog.types import type_row
 from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.row_security import may_read_all_rows
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import REAL, SqlType
 from exdbsql.schema.values.array import Array
@@ -31,7 +31,7 @@ class _Figures(NamedTuple):
 def pg_stats(source: CatalogSource, transaction: Any) -> Rows:
     """The columns of the tables whose rows the role may all read."""
     for name, table in source.tables.items():
-        if source.access.allows(source.role, ObjectKey("table", name), "SELECT"):
+        if may_read_all_rows(source.dictionary, name, source.role):
             common = row(schemaname=source.schema(name), tablename=bare_name(name), inherited=False)
             for at, figures in enumerate(_of_table(source, transaction, table)):
                 yield row(**common, attname=table.columns[at].name, **figures._asdict())

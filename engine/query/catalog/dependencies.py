@@ -6,6 +6,7 @@ from itertools import chain
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.definitions import constraints, domain_constraints
 from exdbsql.engine.query.catalog.extensions import members
+from exdbsql.engine.query.catalog.policies import policies_in
 from exdbsql.engine.query.catalog.procedures import Procedures
 from exdbsql.engine.query.catalog.relations import defaults
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
@@ -14,11 +15,12 @@ from exdbsql.engine.query.catalog.user_operators import function_of, operand_oid
 from exdbsql.schema.changes.extension_uses import dependents
 from exdbsql.schema.changes.routine_uses import Use, called
 from exdbsql.schema.model.oids import FIRST_USER_OID
+from exdbsql.schema.model.policies import policy_query
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.references import code_references, referenced_relations
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names
-from exdbsql.schema.model.stored_texts import StoredText, texts_of
+from exdbsql.schema.model.stored_texts import CODE_PARTS, StoredText, texts_of
 from exdbsql.schema.model.table import ForeignKey, UniqueKey
 
 _Address = tuple[int, int, int]
@@ -115,6 +117,16 @@ def _of_queries(source: CatalogSource) -> _Edges:
                 yield rule, _address("pg_constraint", source.oid_of.constraint(read, table.primary_key.name)), "n"
 
 
+def _of_policies(source: CatalogSource) -> _Edges:
+    for oid, policy in policies_in(source).items():
+        own, table = _address("pg_policy", oid), policy.relation
+        yield own, _relation(source, table), "a"
+        for query in (policy_query(table, text) for text in (policy.using, policy.check) if text):
+            for read in sorted(read_relations(query)):
+                for column in source.used_columns(query, read) or [0] * (read != table):
+                    yield own, _relation(source, read, column), "n"
+
+
 def _of_routines(source: CatalogSource) -> _Edges:
     procedures = Procedures(source)
     for one in procedures.own:
@@ -157,7 +169,7 @@ def _of_texts(source: CatalogSource) -> _Edges:
     """The routines that stored texts call, and the relations and types that routines and triggers name."""
     known = source.dictionary
     stored_names = Names(known, STORED_PATH)
-    for part in ("tables", "views", "indexes", "types", "routines", "triggers") if known.routines else ():
+    for part in ("tables", "views", "indexes", "types", *CODE_PARTS) if known.routines else ():
         created = {name: index for name, index in sorted(source.indexes.items()) if name in known.indexes}
         for value in (created if part == "indexes" else source.listed(getattr(known, part))).values():
             for text in texts_of(part, value):
@@ -190,6 +202,8 @@ def _holder(source: CatalogSource, text: StoredText) -> _Address:
             return _relation(source, owner.name)
         case "domain default":
             return _address("pg_type", source.oid_of.type(owner))
+        case "policy":
+            return _address("pg_policy", source.oid_of.member("policy", owner.relation, owner.name))
         case "condition":
             return _address("pg_trigger", source.oid_of.trigger(owner.relation, owner.name))
     return _address("pg_proc", source.oid_of.routine(owner))
@@ -224,6 +238,7 @@ def pg_depend(source: CatalogSource) -> Rows:
         _of_routines,
         _of_operators,
         _of_triggers,
+        _of_policies,
         _of_texts,
     ):
         for dependent, referenced, kind in dict.fromkeys(edges(source)):

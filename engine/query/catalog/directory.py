@@ -75,6 +75,8 @@ def _keys(oid_of: Oids, part: str, name: Any, value: Any) -> Iterator[object]:
                 yield from (bare_name(check.name), oid_of.constraint(name, check.name))
         case "routines":
             yield from map(oid_of.routine, value)
+        case "policies":
+            yield from (oid_of.member("policy", name, one.name) for one in value.policies)
         case "triggers":
             for one in value:
                 yield from (one.name, oid_of.trigger(name, one.name), oid_of.constraint(name, one.name))

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 
 from exdbsql.engine.query.catalog import index_methods, oids
 from exdbsql.engine.query.catalog.extensions import search_dictionaries
+from exdbsql.engine.query.catalog.policies import policies_in
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.functions.registry import RoutineKind
 from exdbsql.schema.base.identifiers import quote_name
@@ -36,6 +37,9 @@ def descriptions_in(source: CatalogSource, catalog: str, type_name: Callable[[in
             kind, classes = "class" if catalog == "pg_opclass" else "family", index_methods.listed_classes(source)
             named = ((one, qualified(source.folders[one.folder], one.name)) for one in classes)
             return {one.oid: f"operator {kind} {name} for access method {one.method}" for one, name in named}
+        case "pg_policy":
+            policies = policies_in(source).items()
+            return {oid: f"policy {one.name} on table {source.names.shown(one.relation)}" for oid, one in policies}
         case "pg_am":
             methods = {*oids.METHODS, *(one.method for one in index_methods.listed_classes(source))}
             return {oids.method_oid(name): f"access method {name}" for name in methods}

@@ -8,10 +8,12 @@ from exdbsql.engine.query.catalog import oids, roles, sizes
 from exdbsql.engine.query.catalog.definitions import called_name, column_expression, constraints, domain_constraints
 from exdbsql.engine.query.catalog.exclusions import exclusions, operator_oids
 from exdbsql.engine.query.catalog.index_methods import class_of_part
+from exdbsql.engine.query.catalog.policies import policies_in
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.engine.query.catalog.types import type_row
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.catalogs.declarations import stored_system_relation
+from exdbsql.schema.changes.policy_entries import security_of
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, Column, CommentKey, Identity, IndexDef, Table, UniqueKey
@@ -29,12 +31,14 @@ _ACTIONS: Final = {"NO ACTION": "a", "RESTRICT": "r", "CASCADE": "c", "SET NULL"
 
 def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, columns: int) -> dict[str, Any]:
     is_temporary = source.schema(name) == TEMPORARY_SCHEMA
+    security = security_of(source.dictionary, name)
     return row(
         oid=source.oid_of.relation(name), relname=bare_name(name), relnamespace=source.namespace(name),
         reltype=source.oid_of.row_types(name)[0] if kind in "rmv" else 0,
         relowner=roles.owner_id(source.access, key), relam=2 if kind in "rm" else 0,
         relfilenode=source.oid_of.relation(name), reltuples=-1.0, relpersistence="t" if is_temporary else "p", relkind=kind,
         relnatts=columns, relhasrules=kind in "vm", relispopulated=True, relhastriggers=name in source.triggered_relations,
+        relrowsecurity=security.is_enabled, relforcerowsecurity=security.is_forced,
         relreplident="d" if kind in "rm" else "n",
         relacl=None if kind == "i" else roles.acl_items(source.access, key),
     )  # fmt: skip
@@ -230,6 +234,7 @@ def descriptions(source: CatalogSource) -> dict[tuple[int, str, int], str]:
     found |= {
         (source.oid_of.trigger(t.relation, t.name), "pg_trigger", 0): t.comment for t in source.triggers if t.comment
     }
+    found |= {(oid, "pg_policy", 0): one.comment for oid, one in policies_in(source).items() if one.comment}
     for key, text in _comments(source).items():
         if key.kind == "DATABASE":
             found[source.oid_of.database(key.name), "pg_database", 0] = text

@@ -52,10 +52,14 @@ def _database_of(source: CatalogSource, name: str) -> int:
 
 
 def pg_shdepend(source: CatalogSource) -> Rows:
-    """The objects of all databases that a role owns (o) or whose privileges name it (a)."""
+    """The objects of all databases that a role owns (o), or that name it in privileges (a) or as a policy (r)."""
     for key, acl in sorted(source.access.objects.items()):
         database = 0 if key.kind == "database" else _database_of(source, key.stored_name)
         yield from _of_list(source, database, _address(source, key), acl)
+    for table, security in sorted(source.dictionary.policies.items()):
+        for policy in security.policies:
+            address = "pg_policy", source.oid_of.member("policy", table, policy.name)
+            yield from _on_roles(source, _database_of(source, table), address, set(policy.roles), "r")
     for scope, grants in sorted(source.access.defaults.items()):
         address = "pg_default_acl", derived_oid("default_acl", ".".join(scope))
         yield from _of_list(source, _database_of(source, scope.schema), address, Acl(scope.role, grants))

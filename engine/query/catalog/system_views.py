@@ -6,6 +6,7 @@ from typing import Any
 from exdbsql.engine.query.catalog.definitions import index_sql
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.changes.policy_entries import security_of
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.table import Sequence
 
@@ -18,8 +19,8 @@ def pg_tables(source: CatalogSource) -> Rows:
     """The rows of ``pg_tables``."""
     for name, table in source.tables.items():
         if table.query is None:
-            flags = bool(source.table_indexes[name]), False, name in source.triggered_relations, False
-            yield *_owned(source, "table", name), None, *flags
+            flags = bool(source.table_indexes[name]), False, name in source.triggered_relations
+            yield *_owned(source, "table", name), None, *flags, security_of(source.dictionary, name).is_enabled
 
 
 def pg_matviews(source: CatalogSource) -> Rows:
