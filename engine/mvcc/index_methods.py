@@ -48,6 +48,8 @@ def find_class(
     for manifest in manifests():
         if _is_from(manifest, kind):
             found += [one for one in classes_of(manifest) if one.type in (kind.name, "anyrange")]
+        elif kind.element is not None and _is_from(manifest, kind.element):
+            found += [one for one in classes_of(manifest) if one.type == kind.name]
         elif declared in manifest.operator_classes or manifest.name in installed:
             found += [one for one in classes_of(manifest) if one.type in names]
     usable = (one for one in found if one.method == method)

@@ -195,7 +195,11 @@ def _read_operator(reader: Reader) -> tuple[str, tuple[str, ...], int | None]:
 def _read_symbol(reader: Reader) -> str:
     """The lexer makes every ``?`` a placeholder. Where an operator stands, it is a part of that operator."""
     op = reader.take().value
-    if op in ("?", "@") and reader.is_adjacent() and op + reader.tokens[reader.at].value in ("?|", "?&", "@?"):
+    if (
+        op in ("?", "@", "^")
+        and reader.is_adjacent()
+        and op + reader.tokens[reader.at].value in ("?|", "?&", "@?", "?@", "?~", "?@>", "?<@", "^?")
+    ):
         return op + reader.take().value
     return _SPELLINGS.get(op, op)
 

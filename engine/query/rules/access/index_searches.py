@@ -104,6 +104,8 @@ def _probe(
         commuted = kind.commutators.get(symbol) or _COMMUTATORS.get(symbol, "")
         for side, operator, operand in ((left, symbol, right), (right, commuted, left)):
             is_value = operator in kind.searches and rel not in used_rels(operand) and not is_volatile(operand)
+            if kind.type == "anyarray" and operand.type is not None:  # ltree also compares an array with one value.
+                is_value = is_value and operand.type.is_array
             if is_value and any(map(part.is_same, _without_casts(side, kind))):
                 return (at, operator), operand
     return None

@@ -1,0 +1,41 @@
+"""The types of ltree. A value of lquery or ltxtquery is its canonical text."""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+from exdbsql.extensions.ltree import lquery, ltxtquery
+from exdbsql.extensions.ltree.value import Ltree
+from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
+from exdbsql.schema.types.text_types import text_conversions
+from exdbsql.schema.values.conversion import Conversions
+
+_as_text: Final = text_conversions().coerce
+_VERSION: Final = b"\x01"
+"""In the binary format, it precedes the text."""
+
+
+def _definition(name: str, oid: int, read: Callable[[str], Any]) -> TypeDefinition:
+    is_path = name == "ltree"
+
+    def coerce(value: Any) -> Any:
+        return value if value is None or (is_path and isinstance(value, Ltree)) else read(_as_text(value))
+
+    def encode(value: Any, encoding: str = "utf-8") -> bytes:
+        return _VERSION + str(value).encode(encoding)
+
+    def decode(data: bytes, encoding: str = "utf-8") -> Any:
+        if not data.startswith(_VERSION):
+            raise ValueError(data[:1])
+        return read(data[1:].decode(encoding))
+
+    return TypeDefinition(
+        name, name, oid, oid + 1, -1, "Uix", lambda _: Conversions(None, None, coerce, coerce, str), (name,),
+        io_prefix=f"{name}_", binary=BinaryForm(encode, decode, has_text=True), has_order=is_path,
+    )  # fmt: skip
+
+
+TYPES: Final = (
+    _definition("ltree", 15060, Ltree.parse),
+    _definition("lquery", 15062, lquery.canonical),
+    _definition("ltxtquery", 15064, ltxtquery.canonical),
+)
