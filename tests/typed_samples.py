@@ -20,7 +20,6 @@ SAMPLES = {
     "ltree": ["Top.a_b.é", ""],
     "lquery": ["a.*{1,}.!b@|c*"],
     "ltxtquery": ["a & !(b%|c)"],
-    "xid8": ["7", "18446744073709551615"],
     **{name: ["3:3:", "3:9:4,7"] for name in ("pg_snapshot", "txid_snapshot")},
     "regconfig": ["english", "simple"],
     "regdictionary": ["unaccent"],

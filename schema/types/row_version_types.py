@@ -1,4 +1,4 @@
-"""The types of the system columns: ``tid`` for ``ctid``, and ``xid`` for ``xmin`` and ``xmax``. Values are integers."""
+"""The types ``tid`` and ``xid`` of the system columns, and ``xid8`` of transaction IDs. Values are integers."""
 
 import re
 from struct import Struct
@@ -9,6 +9,8 @@ from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
 from exdbsql.schema.values.conversion import Conversions, mismatch, out_of_range, unreadable
 
 _UINT32: Final = Struct("!I")
+_UINT64: Final = Struct("!Q")
+_XID8_TEXT: Final = re.compile(r"\s*[+-]?\d{1,40}\s*", re.ASCII)
 _OFFSETS: Final = 2**16
 _TID_BYTES: Final = 6
 _TID_TEXT: Final = re.compile(r"\s*\(\s*(\d{1,40})\s*,\s*(\d{1,5})\s*\)\s*", re.ASCII)
@@ -57,10 +59,30 @@ def _xid(t: Modifiers) -> Conversions:
     return Conversions(None, None, coerce, coerce, str)
 
 
+def _xid8(t: Modifiers) -> Conversions:
+    def coerce(value: Any) -> int | None:
+        if value is None:
+            return None
+        if isinstance(value, str):
+            if not _XID8_TEXT.fullmatch(value):
+                raise unreadable("xid8", value)
+        elif type(value) is not int:
+            raise mismatch("xid8", value)
+        if abs(number := int(value)) >= 2**64:
+            raise out_of_range("xid8")
+        return number % 2**64
+
+    return Conversions(None, None, coerce, coerce, str)
+
+
 TYPES: Final = (
     TypeDefinition("tid", "tid", 27, 1010, 6, "Usp", _tid, ("tid",), None, BinaryForm(_tid_bytes, _tid_of_bytes)),
     TypeDefinition(
         "xid", "xid", 28, 1011, 4, "Uip", _xid, ("xid",), "bigint",
         BinaryForm(_UINT32.pack, lambda data: _UINT32.unpack(data)[0]),
+    ),
+    TypeDefinition(
+        "xid8", "xid8", 5069, 271, 8, "Udp", _xid8, ("xid8",), accepts=(int,),
+        binary=BinaryForm(_UINT64.pack, lambda data: _UINT64.unpack(data)[0]),
     ),
 )  # fmt: skip

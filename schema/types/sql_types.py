@@ -329,6 +329,7 @@ OID: Final = SqlType("oid")
 REGPROC: Final = SqlType("regproc")
 TID: Final = SqlType("tid")
 XID: Final = SqlType("xid")
+XID8: Final = SqlType("xid8")
 
 
 def varchar(length: int) -> SqlType:

@@ -1,5 +1,6 @@
 """The base class of the values of the types in :mod:`exdbsql.extensions`."""
 
+from dataclasses import dataclass
 from typing import Any
 
 
@@ -38,3 +39,23 @@ class TypedValue:
     def distribution_key(self) -> Any:
         """Plain SQL values that are equal if the values are equal. Writes from Dask hash them to choose a node."""
         return str(self)
+
+
+@dataclass(frozen=True, slots=True)
+class CanonicalText(TypedValue):
+    """A value of a type without an order, which is fully described by its text."""
+
+    name: str
+    text: str
+
+    @property
+    def type_name(self) -> str:
+        """`name`."""
+        return self.name
+
+    def to_python(self) -> str:
+        """The text."""
+        return self.text
+
+    def __str__(self) -> str:
+        return self.text

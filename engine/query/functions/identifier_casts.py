@@ -8,7 +8,7 @@ from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext,
 from exdbsql.engine.query.functions.standard_casts import STRINGS
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.manifests import listing, manifests
-from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NAME, OID, REGPROC, SMALLINT, TEXT, XID
+from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NAME, OID, REGPROC, SMALLINT, TEXT, XID, XID8
 from exdbsql.schema.values.conversion import out_of_range
 
 _IMPLICIT, _ASSIGNMENT, _ = CastContext
@@ -45,6 +45,7 @@ def _casts() -> Iterator[Cast]:
     for number in (SMALLINT, INTEGER):
         yield Cast(number, OID, _IMPLICIT, "({0} & 0xFFFFFFFF)")
         yield Cast(number, XID, _IMPLICIT, "({0} & 0xFFFFFFFF)")
+    yield Cast(XID8, XID, CastContext.EXPLICIT, "({0} & 0xFFFFFFFF)")
     yield Cast.by(BIGINT, OID, _IMPLICIT, "bigint_to_oid", _bigint_to_oid)
     yield Cast(OID, INTEGER, _ASSIGNMENT, "(({0} ^ 0x80000000) - 0x80000000)")
     yield Cast(OID, BIGINT, _ASSIGNMENT)

@@ -12,6 +12,7 @@ from exdbsql.extensions.ltree import lquery, ltxtquery
 from exdbsql.extensions.ltree.lquery import Item, LabelPattern
 from exdbsql.extensions.ltree.value import Ltree
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.typed_value import CanonicalText
 
 _DEEPEST: Final = 24
 """A path is cut to so many labels in its terms, whose size would otherwise be quadratic."""
@@ -47,16 +48,16 @@ def _is_label(item: Item) -> bool:
     return not (item.is_negated or item.has_count or len(item.patterns) > 1 or item.patterns[0].modifiers)
 
 
-def _matching(pattern: str) -> Search:
-    items = lquery.parse(pattern)
+def _matching(pattern: CanonicalText) -> Search:
+    items = lquery.parse(pattern.text)
     root = [item.patterns[0].label for item in takewhile(_is_label, items)]
     required = (item for item in items[len(root) :] if item.least and not item.is_negated)
     return all_of([_below(root), *(any_of(map(_with_label, item.patterns)) for item in required)])
 
 
-def _satisfying(condition: str) -> Search:
+def _satisfying(condition: CanonicalText) -> Search:
     stack: list[Search] = []
-    if len(steps := ltxtquery.parse(condition)) > _LONGEST_CONDITION:
+    if len(steps := ltxtquery.parse(condition.text)) > _LONGEST_CONDITION:
         return _ALL_ROWS
     for step in steps:
         if isinstance(step, LabelPattern):

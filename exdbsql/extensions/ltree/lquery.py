@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from exdbsql.engine.query.runtime.letter_case import lower_case
 from exdbsql.extensions.ltree.value import MOST_LEVELS, Ltree, check_levels, is_label, syntax_error
 from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.values.typed_value import CanonicalText
 
 _MODIFIERS: Final = "%@*"
 _ITEM: Final = re.compile(r"(!?)([^{]+)(?:\{(?!\})([0-9]{0,9})(,?)([0-9]{0,9})\})?")
@@ -82,15 +83,15 @@ def parse(text: str) -> tuple[Item, ...]:
     return tuple(_item(one, text) for one in yielding(text.split(".")))
 
 
-def canonical(text: str) -> str:
+def canonical(text: str) -> CanonicalText:
     """A pattern as PostgreSQL prints it."""
-    return ".".join(map(str, parse(text)))
+    return CanonicalText("lquery", ".".join(map(str, parse(text))))
 
 
-def matches(path: Ltree, pattern: str) -> bool:
+def matches(path: Ltree, pattern: CanonicalText) -> bool:
     """Follow all ways to match at once, so that each item tests each label at most once."""
     labels, starts = path.labels, [0]
-    for patterns, is_negated, least, most, _ in yielding(parse(pattern)):
+    for patterns, is_negated, least, most, _ in yielding(parse(pattern.text)):
         ends: list[int] = []
         reach = 0  # The labels from the current start up to here fit the item.
         for start in yielding(starts):

@@ -7,6 +7,7 @@ from typing import Final
 from exdbsql.extensions.ltree.lquery import LabelPattern
 from exdbsql.extensions.ltree.value import Ltree, syntax_error
 from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.values.typed_value import CanonicalText
 
 _TOKEN: Final = re.compile(r"[!&|()]|[^\s!&|()]+")
 _PRECEDENCE: Final = {"(": 0, ")": 1, "|": 1, "&": 2, "!": 3}
@@ -33,7 +34,7 @@ def parse(text: str) -> tuple[LabelPattern | str, ...]:
     return tuple(output)
 
 
-def canonical(text: str) -> str:
+def canonical(text: str) -> CanonicalText:
     """A condition as PostgreSQL prints it."""
     stack: list[tuple[str, str]] = []  # texts, each with its outermost operator
 
@@ -49,13 +50,13 @@ def canonical(text: str) -> str:
         else:
             right = operand("|")
             stack.append((f"{operand('|')} {step} {right}", step))
-    return operand()
+    return CanonicalText("ltxtquery", operand())
 
 
-def matches(path: Ltree, condition: str) -> bool:
+def matches(path: Ltree, condition: CanonicalText) -> bool:
     """Whether the labels of a path satisfy a condition."""
     labels, stack = path.labels, []
-    for step in yielding(parse(condition)):
+    for step in yielding(parse(condition.text)):
         if isinstance(step, LabelPattern):
             stack.append(any(map(step.matches, labels)))
         elif step == "!":

@@ -1,4 +1,4 @@
-"""The types of ltree. A value of lquery or ltxtquery is its canonical text."""
+"""The types of ltree."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -8,6 +8,7 @@ from exdbsql.extensions.ltree.value import Ltree
 from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
 from exdbsql.schema.types.text_types import text_conversions
 from exdbsql.schema.values.conversion import Conversions
+from exdbsql.schema.values.typed_value import TypedValue
 
 _as_text: Final = text_conversions().coerce
 _VERSION: Final = b"\x01"
@@ -15,10 +16,12 @@ _VERSION: Final = b"\x01"
 
 
 def _definition(name: str, oid: int, read: Callable[[str], Any]) -> TypeDefinition:
-    is_path = name == "ltree"
-
     def coerce(value: Any) -> Any:
-        return value if value is None or (is_path and isinstance(value, Ltree)) else read(_as_text(value))
+        return (
+            value
+            if value is None or (isinstance(value, TypedValue) and value.type_name == name)
+            else read(_as_text(value))
+        )
 
     def encode(value: Any, encoding: str = "utf-8") -> bytes:
         return _VERSION + str(value).encode(encoding)
@@ -30,7 +33,7 @@ def _definition(name: str, oid: int, read: Callable[[str], Any]) -> TypeDefiniti
 
     return TypeDefinition(
         name, name, oid, oid + 1, -1, "Uix", lambda _: Conversions(None, None, coerce, coerce, str), (name,),
-        io_prefix=f"{name}_", binary=BinaryForm(encode, decode, has_text=True), has_order=is_path,
+        io_prefix=f"{name}_", binary=BinaryForm(encode, decode, has_text=True), has_order=name == "ltree",
     )  # fmt: skip
 
 

@@ -9,7 +9,7 @@ MANIFEST: Final = Manifest(
     "transaction_ids",
     None,
     "transaction IDs and snapshots",
-    types=("xid8", "pg_snapshot", "txid_snapshot"),
+    types=("pg_snapshot", "txid_snapshot"),
     functions=(
         *(
             "age",

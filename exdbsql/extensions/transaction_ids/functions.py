@@ -3,16 +3,15 @@
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
+from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
 from exdbsql.extensions.transaction_ids.types import read_snapshot, snapshot_text
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, XID, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, XID, XID8, SqlType
+from exdbsql.schema.values.typed_value import CanonicalText
 
-XID8: Final = SqlType("xid8")
 _HALF: Final = 2**31
-_LOWER_HALF: Final = "({0} & 0xFFFFFFFF)"
 
 
 def _ask(transaction: Any, method: str, *values: int) -> Any:
@@ -30,8 +29,8 @@ def _of_session(
     return Function(name, args, result, template, names=(("called", call),), **{"volatility": "stable", **more})
 
 
-def _is_visible(transaction_id: int, snapshot: str) -> bool:
-    _, xmax, running = read_snapshot(snapshot)
+def _is_visible(transaction_id: int, snapshot: CanonicalText) -> bool:
+    _, xmax, running = read_snapshot(snapshot.text)
     return transaction_id % 2**64 < xmax and transaction_id not in running
 
 
@@ -49,11 +48,16 @@ def _family(prefix: str, current: str, status: str, id_type: SqlType) -> Iterato
     yield _of_session(
         status, (id_type,), TEXT, lambda txn, one: _ask(txn, "status", one), nullable=True, volatility="volatile"
     )
-    yield _of_session(f"{prefix}_current_snapshot", (), snapshot, lambda txn: snapshot_text(*_ask(txn, "snapshot")))
-    yield Function.by(f"{prefix}_snapshot_xmin", (snapshot,), id_type, lambda text: read_snapshot(text)[0])
-    yield Function.by(f"{prefix}_snapshot_xmax", (snapshot,), id_type, lambda text: read_snapshot(text)[1])
+    yield _of_session(
+        f"{prefix}_current_snapshot",
+        (),
+        snapshot,
+        lambda txn: CanonicalText(snapshot.name, snapshot_text(*_ask(txn, "snapshot"))),
+    )
+    yield Function.by(f"{prefix}_snapshot_xmin", (snapshot,), id_type, lambda one: read_snapshot(one.text)[0])
+    yield Function.by(f"{prefix}_snapshot_xmax", (snapshot,), id_type, lambda one: read_snapshot(one.text)[1])
     yield Function.by(
-        listing, (snapshot,), id_type, lambda text: [*zip(read_snapshot(text)[2])], rows=((listing, id_type),)
+        listing, (snapshot,), id_type, lambda one: [*zip(read_snapshot(one.text)[2])], rows=((listing, id_type),)
     )
     yield Function.by(f"{prefix}_visible_in_snapshot", (id_type, snapshot), BOOLEAN, _is_visible)
 
@@ -62,8 +66,7 @@ MODULE: Final = Module(
     functions=[
         *_family("pg", "pg_current_xact_id", "pg_xact_status", XID8),
         *_family("txid", "txid_current", "txid_status", BIGINT),
-        Function("xid", (XID8,), XID, _LOWER_HALF),
+        Function("xid", (XID8,), XID, "({0} & 0xFFFFFFFF)"),
         _of_session("age", (XID,), INTEGER, _age),
     ],
-    casts=[Cast(XID8, XID, CastContext.EXPLICIT, _LOWER_HALF)],
 )
