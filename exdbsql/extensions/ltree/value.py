@@ -21,10 +21,11 @@ def syntax_error(kind: str, text: str) -> ProgrammingError:
 
 def is_label(text: str) -> bool:
     """Whether a text has only letters, digits, underscores and hyphens. A long one raises 42622."""
-    if len(text) > _LONGEST_LABEL:
-        raise ProgrammingError(f"a label has more than {_LONGEST_LABEL} characters", sqlstate=sqlstate.NAME_TOO_LONG)
     letters = text.replace("_", "a").replace("-", "a")
-    return letters.isalnum() if letters.isascii() else word_pattern().fullmatch(letters) is not None
+    is_valid = letters.isalnum() if letters.isascii() else word_pattern().fullmatch(letters) is not None
+    if is_valid and len(text) > _LONGEST_LABEL:
+        raise ProgrammingError(f"a label has more than {_LONGEST_LABEL} characters", sqlstate=sqlstate.NAME_TOO_LONG)
+    return is_valid
 
 
 def check_levels(count: int) -> None:

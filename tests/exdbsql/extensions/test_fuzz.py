@@ -43,12 +43,13 @@ def inputs(definition, seed, count):
 def test_input_is_refused_or_round_trips(definition, count):
     kind = SqlType(definition.name)
     decode = binary_codec(kind).decode
+    states = STATES | {"42622"} if kind.name in ("ltree", "lquery", "ltxtquery") else STATES  # a long label
     for text, data in inputs(definition, count, count):
         for read, given in ((kind.parse, text), (decode, data)):
             try:
                 value = read(given)
             except exdbsql.DatabaseError as error:
-                assert error.sqlstate.startswith("22") or error.sqlstate in STATES, given
+                assert error.sqlstate.startswith("22") or error.sqlstate in states, given
                 continue
             shown, stored = str(value), codec.unpack(codec.pack(value))
             assert (stored, hash(stored), str(stored)) == (value, hash(value), shown), given
