@@ -11,6 +11,7 @@ from typing import Any, Final, TypeVar
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.keys import canonical
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import ancestors_of, key_as_index, partitions_of
 from exdbsql.schema.model.partitions import Bound, Unbounded
@@ -154,6 +155,14 @@ def bounds_of(dictionary: Dictionary, name: str) -> Bounds:
         assert table.partition_key is not None
         found = dictionary.cache[Bounds, name] = _STRATEGIES[table.partition_key.strategy](dictionary, table)
     return found
+
+
+@recursive
+def leaf_names(dictionary: Dictionary, name: str) -> list[str]:
+    """The leaves under a table, in the order of `PartitionTree.leaves`."""
+    if dictionary.tables[name].partition_key is None:
+        return [name]
+    return [leaf for child in bounds_of(dictionary, name).names for leaf in leaf_names(dictionary, child)]
 
 
 def admits(dictionary: Dictionary, name: str) -> Callable[[Row], bool]:

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.partitions.tree import PartitionTree
 from exdbsql.engine.query.batches import Batch
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.ir.immutable import immutable
@@ -115,7 +116,7 @@ class PreparedStatement:
     stream: Lazy[Run] = field(repr=False, default_factory=Lazy)
     on_demand: Lazy[Run] = field(repr=False, default_factory=Lazy)
     spooling: Lazy[Run] = field(repr=False, default_factory=Lazy)
-    scanned_stores: Sequence[TableStore] = field(repr=False, default=())
+    scanned_stores: Sequence[TableStore | PartitionTree] = field(repr=False, default=())
     bounding_stores: Lazy[list[TableStore]] = field(repr=False, default_factory=Lazy)
     unbounded_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
     wide_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
@@ -139,8 +140,8 @@ class PreparedStatement:
 
     def reads_disk(self, txn: Transaction) -> bool:
         """Whether it is a query that may read many rows from disk."""
-        for store in self.scanned_stores:  # noqa: SIM110  # a generator would slow down every query
-            if reads_disk(txn, store):
+        for store in self.scanned_stores:  # a generator would slow down every query
+            if reads_disk(txn, store) if isinstance(store, TableStore) else store.is_on_disk or txn.has_spilled:
                 return True
         return False
 

@@ -103,6 +103,11 @@ def table_size(store: TableStore) -> Ask:
     return ask
 
 
+def size_answer(rows: int, is_on_disk: bool) -> int:
+    """The inverse of `rows_and_place`."""
+    return (rows + 1) << _DISK_BITS if is_on_disk else rows
+
+
 def rows_and_place(size: int) -> tuple[int, bool]:
     """The number of rows in an answer of `table_size`, and whether they are on disk."""
     return ((size >> _DISK_BITS) - 1, True) if size >> _DISK_BITS else (size, False)

@@ -25,6 +25,7 @@ from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_index import COMPANION, InvertedIndex
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.engine.partitions.tree import PartitionTree
 from exdbsql.engine.query import questions
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.codegen.operands import compile_filters, is_known_early, listed_values, reads_session
@@ -43,6 +44,7 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
+from exdbsql.engine.query.partition_statistics import PartitionStatistics, TreeSize
 from exdbsql.engine.query.questions import (
     COUNT_CLASSES,
     EXACT,
@@ -96,6 +98,7 @@ class DatabaseStatistics:
     estimated_costs: dict[int, tuple[Plan, Any]] = field(default_factory=dict)
     join_searches: dict[int, tuple[Plan, Any]] = field(default_factory=dict)
     matches: dict[tuple[object, ...], Any] = field(default_factory=dict)
+    _partitioned: dict[str, PartitionStatistics | None] = field(default_factory=dict)
     _samples: dict[str, list[Any]] = field(default_factory=dict)
     _indexes: dict[str, list[IndexDef]] = field(default_factory=dict)
     _distinct: dict[tuple[str, tuple[int, ...]], float] = field(default_factory=dict)
@@ -103,7 +106,30 @@ class DatabaseStatistics:
 
     def table(self, name: str) -> Table:
         """The definition of a table."""
-        return self.database.dictionary.tables[name]
+        return found.table if (found := self._partitions(name)) else self.database.dictionary.tables[name]
+
+    def _partitions(self, name: str) -> PartitionStatistics | None:
+        if name not in self._partitioned:
+            is_partitioned = self.database.dictionary.tables[name].partition_key is not None
+            self._partitioned[name] = PartitionStatistics(self.database, name) if is_partitioned else None
+        return self._partitioned[name]
+
+    def tree(self, name: str) -> PartitionTree | None:
+        """See `Statistics.tree`."""
+        return found.tree if (found := self._partitions(name)) else None
+
+    def partition_key(self, name: str) -> tuple[IndexDef, BoundIndex]:
+        """See `Statistics.partition_key`."""
+        found = self._partitions(name)
+        assert found is not None
+        return found.key
+
+    def further_indexed(self, name: str) -> list[str]:
+        """See `Statistics.further_indexed`."""
+        return found.further_indexed() if (found := self._partitions(name)) else []
+
+    def _is_usable(self, name: str, index: Index) -> bool:
+        return found.has_index(index.name) if (found := self._partitions(name)) else index.is_usable
 
     def row_count(self, name: str) -> int:
         """How many rows a table has now."""
@@ -111,11 +137,11 @@ class DatabaseStatistics:
 
     def is_on_disk(self, name: str) -> bool:
         """Whether a table is on disk now. That is a part of the question of `row_count`."""
-        return self._size(name)[1] if name in self.asked else self.database.tables[name].is_on_disk
+        return self._size(name)[1] if name in self.asked else (self.tree(name) or self.database.tables[name]).is_on_disk
 
     def _size(self, name: str) -> tuple[int, bool]:
         if name not in self.asked:
-            ask = questions.table_size(self.database.tables[name])
+            ask = TreeSize(tree) if (tree := self.tree(name)) else questions.table_size(self.database.tables[name])
             self.asked[name] = Question(ask, SIZE_CLASSES), ask(*self.execution or (None, {}, ()))
         return questions.rows_and_place(self.asked[name][1])
 
@@ -146,6 +172,8 @@ class DatabaseStatistics:
             counts = [self.count(table, branch) for branch in access.branches[:_COUNTED_BRANCHES]]
             return None if None in counts else sum(filter(None, counts)) * len(access.branches) // len(counts)
         self.has_choice = True
+        if self.tree(table):  # Each execution would count in many leaves.
+            return None
         is_small = self.row_count(table) < SMALL_TABLE
         if (is_small and not self._has_large_table()) or (span := questions.as_range(access)) is None:
             return None
@@ -159,7 +187,7 @@ class DatabaseStatistics:
     def looked_up(self, scan: Scan, column: Column) -> Expr | None:
         """See `Statistics.looked_up`."""
         known = tuple(one for one in (*scan.ensured, *scan.filters) if is_known_early(one, scan.rel))
-        if not known or column.index >= len(self.table(scan.table).columns):
+        if not known or self.tree(scan.table) or column.index >= len(self.table(scan.table).columns):
             return None
         store = self.database.tables[scan.table]
         for path in access_paths.paths(replace(scan, filters=known, access=None, ensured=()), self):
@@ -229,6 +257,8 @@ class DatabaseStatistics:
         for key in dictionary.tables[name].uniques:
             columns = tuple(IndexColumn(c) for c in key.columns)
             found.append(IndexDef(key.name, name, columns, unique=not key.deferrable))
+        if partitions := self._partitions(name):
+            return [index for index in found if partitions.has_index(index.name)] + partitions.leaf_indexes()
         return found
 
     def computed_indexes(self, name: str) -> list[tuple[IndexDef, BoundIndex]]:
@@ -239,7 +269,7 @@ class DatabaseStatistics:
             return found
         for definition in dictionary.indexes_of(name):
             index = store.indexes.get(definition.name)
-            if isinstance(index, ComputedIndex) and index.is_usable and not index.is_inverted:
+            if isinstance(index, ComputedIndex) and self._is_usable(name, index) and not index.is_inverted:
                 found.append((definition, self._bound(name, index, definition)))
         return found
 
@@ -248,7 +278,11 @@ class DatabaseStatistics:
         dictionary, found = self.database.dictionary, []
         for index in self.database.tables[name].indexes.values():
             is_searched = isinstance(index, ExclusionIndex) and index.comparison.overlaps or index.is_inverted
-            if is_searched and index.is_usable and index.name.removesuffix(COMPANION) in dictionary.indexes:
+            if (
+                is_searched
+                and self._is_usable(name, index)
+                and index.name.removesuffix(COMPANION) in dictionary.indexes
+            ):
                 assert isinstance(index, InvertedIndex | ExclusionIndex)
                 definition = IndexDef(index.name, name, index.definition, where=index.where)
                 found.append((definition, self._bound(name, index, definition), index.classes))
@@ -269,6 +303,8 @@ class DatabaseStatistics:
 
     def entries(self, name: str, index: str) -> float:
         """Estimate the distinct keys of an index. The estimate for a small table allows for growth."""
+        if partitions := self._partitions(name):
+            return max(float(partitions.entries(index)), 1.0 if self.row_count(name) >= _FEW_ROWS else _FEW_ROWS / 10)
         store = self.database.tables[name]
         found = store.distinct(store.indexes[index], store.indexes[index].width) or 0
         return max(float(found), 1.0 if store.count() >= _FEW_ROWS else _FEW_ROWS / 10)
@@ -288,7 +324,8 @@ class DatabaseStatistics:
 
     def _count_distinct(self, name: str, positions: tuple[int, ...]) -> float:
         store, width = self.database.tables[name], len(positions)
-        for index in () if self._bulk_writes(name) else filter(None, (store.primary, *store.indexes.values())):
+        lacks_rows = self.tree(name) or self._bulk_writes(name)
+        for index in () if lacks_rows else filter(None, (store.primary, *store.indexes.values())):
             begins_so = index.finds_all and tuple(sorted(index.positions[:width])) == positions
             if begins_so and (found := store.distinct(index, width)) is not None:
                 return found
@@ -347,7 +384,8 @@ class DatabaseStatistics:
         return share, [one for one in scan.filters if one not in covered]
 
     def _finds_one_row(self, table: str, access: Access) -> bool:
-        if isinstance(access, SeekAccess) and self.database.tables[table].indexes[access.index].unique:
+        indexes = self.database.tables[table].indexes
+        if isinstance(access, SeekAccess) and access.index in indexes and indexes[access.index].unique:
             return not any(isinstance(part, Const) and part.value is None for part in access.key)
         return isinstance(access, PointAccess)
 
@@ -436,7 +474,7 @@ class DatabaseStatistics:
     def _sample(self, name: str) -> list[Any]:
         found = self._samples.get(name)
         if found is None:
-            found = self._samples[name] = self.database.tables[name].sample(SAMPLE_ROWS)
+            found = self._samples[name] = (self._partitions(name) or self.database.tables[name]).sample(SAMPLE_ROWS)
             if writes := self._bulk_writes(name):
                 some = next(iter(batches_of(writes)))
                 found += filter(None, islice(some.values(), 0, None, len(some) // SAMPLE_ROWS | 1))

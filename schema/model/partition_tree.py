@@ -1,5 +1,6 @@
 """Finds the relatives of a table in its partition tree, and the copies of indexes and foreign keys."""
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from exdbsql.schema.base.stored_names import bare_name, sibling_name
@@ -42,6 +43,11 @@ def subtree_of(dictionary: "Dictionary", table: Table) -> list[Table]:
     for one in found:
         found += partitions_of(dictionary, one)
     return found
+
+
+def with_partitions(dictionary: "Dictionary", tables: Iterable[Table]) -> list[Table]:
+    """Some tables and their partitions at any depth."""
+    return [one for table in tables for one in subtree_of(dictionary, table)]
 
 
 def leaves_of(dictionary: "Dictionary", table: Table) -> list[Table]:

@@ -238,7 +238,8 @@ class AggregateCompiler:
             for rel, scan in scans_by_rel(plan.child).items():
                 table = self.module.database.table(scan.table).definition
                 columns = {key.index: key for key in plan.keys if isinstance(key, Column) and key.rel == rel}
-                if table.primary_key in table.certain_keys and columns.keys() >= set(table.key_positions):
+                is_certain = table.primary_key in table.certain_keys and not table.partition_key  # Leaves may lack it.
+                if is_certain and columns.keys() >= set(table.key_positions):
                     found.update(key for at, key in columns.items() if at not in table.key_positions)
         return found
 

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.partitions.tree import PartitionTree, tree_of
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.codegen.spilling import may_read_many
 from exdbsql.engine.query.ir.expressions import Column
@@ -19,10 +20,13 @@ _MOST_NESTED: Final = 100
 """Nested iterators use the stack."""
 
 
-def scanned_stores(bound: BoundStatement, catalog: Catalog) -> list[TableStore]:
+def scanned_stores(bound: BoundStatement, catalog: Catalog) -> list[TableStore | PartitionTree]:
     """The tables of which a statement may read many rows."""
     parts = walk(evaluated_parts(bound) if bound.changes or bound.tables else bound.query)
-    return list(map(catalog.table, {part.table: None for part in parts if type(part) is Scan and may_read_many(part)}))
+    names = {part.table: None for part in parts if type(part) is Scan and may_read_many(part)}
+    return [
+        tree_of(catalog, one) if catalog.dictionary.tables[one].partition_key else catalog.table(one) for one in names
+    ]
 
 
 def expect_disk(module: Module, bound: BoundStatement) -> None:
@@ -61,9 +65,18 @@ class _SpillingForm:
         return self._function
 
 
-def switch_lines(module: Module, stores: Sequence[TableStore], compile_form: Callable[[], Any]) -> list[str]:
+def switch_lines(
+    module: Module, tables: Sequence[TableStore | PartitionTree], compile_form: Callable[[], Any]
+) -> list[str]:
     """The first lines of a usual form, which call the spilling form if `reads_disk` holds for some stores."""
-    names, form = [module.bind(f"table_{store.name}", store) for store in stores], module.name("spilling")
-    test = " or ".join(f"{one}.is_on_disk or {one} in txn.by_table and txn.by_table[{one}].is_spilled" for one in names)
+    stores, tests, form = list[TableStore](), [], module.name("spilling")
+    for table in tables:
+        name = module.bind(f"table_{table.name}", table)
+        if isinstance(table, PartitionTree):
+            stores += [leaf.store for leaf in table.leaves]
+            tests.append(f"{name}.is_on_disk or txn.has_spilled")
+        else:
+            stores.append(table)
+            tests.append(f"{name}.is_on_disk or {name} in txn.by_table and txn.by_table[{name}].is_spilled")
     get = module.bind("spilling_form", _SpillingForm(stores, compile_form).get)
-    return [f"if ({test}) and ({form} := {get}()):", f"    return {form}(txn, p)"]
+    return [f"if ({' or '.join(tests)}) and ({form} := {get}()):", f"    return {form}(txn, p)"]

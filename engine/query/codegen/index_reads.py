@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import Any
 
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.ir import plan as p
@@ -14,7 +16,7 @@ from exdbsql.engine.query.ir.expressions import Expr, InArray, InSubquery
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.library.row_versions import RowFinder
 from exdbsql.engine.query.runtime.ordered_rows import merged_ranges
-from exdbsql.engine.query.runtime.ranges import KeyRanges, distinct_rows, row_keys
+from exdbsql.engine.query.runtime.ranges import KeyRanges, distinct_rows, distinct_tests, row_keys
 from exdbsql.engine.query.runtime.searches import Searcher
 from exdbsql.engine.txn.index_scan import by_keys, by_values
 from exdbsql.engine.txn.reads import primary_of
@@ -54,15 +56,15 @@ class IndexReads:
         module, value = self.module, self.compiler.value
         match access:
             case p.PointAccess():
-                return self._call("get_many", None, f"[{key_of(access.key, self.compiler)}]")
+                return self._call("get_many", access, f"[{key_of(access.key, self.compiler)}]")
             case p.SeekAccess():
-                call = self._call("seek", access.index, key_of(access.key, self.compiler))
+                call = self._call("seek", access, key_of(access.key, self.compiler))
                 call = f"islice({call}, {self.demand.count})" if self.demand.is_exact else call
                 return self._unless_null(call, access.key)
             case p.ListAccess():
                 keys = self._keys(access.key, access.lists, access.fields)
                 keys = f"list({keys})" if len(access.key) > 1 else keys
-                call = self._lookups(access.index, keys)
+                call = self._lookups(access, keys)
                 return self._unless_null(call, _single(access.key, access.lists))
             case p.RangeAccess():
                 read = self._alternatives if access.alternatives else self._ranges if access.lists else self._range
@@ -70,29 +72,51 @@ class IndexReads:
                     read = self._merged
                 return self._unless_null(read(access), [*_single(access.prefix, access.lists), access.low, access.high])
             case p.SearchAccess():
-                store, operands = module.database.table(self.table), ", ".join(map(value, access.operands))
-                searcher = Searcher(store, access.branches, bool(self.demand.count), self.items)
-                return f"{module.bind('search', searcher.rows)}({module.reader}, txn, {operands})"
+                flags = bool(self.demand.count), self.items
+                search = self._global("search", access, lambda store, one: Searcher(store, one.branches, *flags).rows)
+                return f"{search}({module.reader}, txn, {', '.join(map(value, access.operands))})"
             case p.TidAccess():
-                made = f"{module.bind('RowFinder', RowFinder)}({module.reader}, {module.store(self.table)})"
                 values = self._keys([access.value], [access.is_list], [] if access.field is None else [access.field])
-                return f"{module.root.assign('finder', made)}.rows({values}, {self.items})"
+                return f"{self._finder()}.rows({values}, {self.items})"
             case p.UnionAccess():
-                branches = ", ".join(map(replace(self, demand=Demand(), items=True).source, access.branches))
+                branches = ", ".join(self._branch(at).source(one) for at, one in enumerate(access.branches))
                 return f"{module.bind('distinct_rows', distinct_rows)}([{branches}], {self.items})"
         raise AssertionError(access)
 
-    def _lookups(self, index: str | None, keys: str) -> str:
+    def tested_values(self, tests: Sequence[p.KeyTest]) -> str:
+        """Source of the value of each test, separated by commas."""
+        return ", ".join((self._listed if test.is_list else self.compiler.value)(test.value) for test in tests)
+
+    def _global(self, label: str, access: p.Access, make: Callable[[TableStore, Any], Any]) -> str:
+        """Source of an object that is made from the store and an access path."""
+        return self.module.bind(label, make(self.module.database.table(self.table), access))
+
+    def _branch(self, at: int) -> IndexReads:
+        """The compiler of one branch of a union."""
+        return replace(self, demand=Demand(), items=True)
+
+    def _finder(self) -> str:
         module = self.module
+        made = f"{module.bind('RowFinder', RowFinder)}({module.reader}, {module.store(self.table)})"
+        return module.root.assign("finder", made)
+
+    def _target(self, access: p.Access) -> str:
+        """Source of the index of an access path, or of the store for its primary key."""
+        if (name := getattr(access, "index", None)) is None:
+            return self._global(f"table_{self.table}", access, lambda store, _: store)
+        return self._global(f"index_{name}", access, index_of)
+
+    def _lookups(self, access: p.ListAccess, keys: str) -> str:
+        module, index = self.module, access.index
         if not module.reads_disk:
-            return self._call("get_many" if index is None else "seek_many", index, keys)
+            return self._call("get_many" if index is None else "seek_many", access, keys)
         lazily = module.bind("lookups", by_keys if index is None else by_values)
         method = ("get_many" if index is None else "seek") + "_items" * self.items
-        return f"{lazily}({module.reader}.{method}, {module.index(self.table, index)}, {keys})"
+        return f"{lazily}({module.reader}.{method}, {self._target(access)}, {keys})"
 
-    def _call(self, method: str, index: str | None, arguments: str) -> str:
+    def _call(self, method: str, access: p.Access, arguments: str) -> str:
         suffix = "_items" if self.items else ""
-        return f"{self.module.reader}.{method}{suffix}({self.module.index(self.table, index)}, {arguments})"
+        return f"{self.module.reader}.{method}{suffix}({self._target(access)}, {arguments})"
 
     def _unless_null(self, call: str, parts: Sequence[Expr | None]) -> str:
         tests = [f"{self.compiler.value(e)} is not None" for e in parts if e is not None and e.nullable]
@@ -128,10 +152,6 @@ class IndexReads:
         keys = self._keys(access.prefix, access.lists, access.fields)
         return f"zip({keys})" if len(access.prefix) == 1 else keys
 
-    def _index(self, access: p.RangeAccess) -> Index:
-        store = self.module.database.table(self.table)
-        return primary_of(store) if access.index is None else store.indexes[access.index]
-
     def _range(self, access: p.RangeAccess) -> str:
         demand, prefix = self.demand, [self.compiler.value(part) for part in access.prefix]
         low, high = (self._bound(bound, prefix, access) for bound in (access.low, access.high))
@@ -140,18 +160,18 @@ class IndexReads:
         rest += "" if access.nulls else ", False"
         if hint and not self.items:
             rest = f", {access.reverse}, {access.nulls}{hint}"
-        return self._call(
-            "range", access.index, f"{low}, {high}, {access.low_inclusive}, {access.high_inclusive}{rest}"
-        )
+        return self._call("range", access, f"{low}, {high}, {access.low_inclusive}, {access.high_inclusive}{rest}")
 
     def _bound(self, bound: Expr | None, prefix: list[str], access: p.RangeAccess) -> str:
         if bound is None and not prefix:
             return "None"
         parts = [*prefix, *([self.compiler.value(bound)] if bound is not None else [])]
-        return f"({', '.join(parts)},)" if self._index(access).width > 1 else parts[0]
+        return (
+            f"({', '.join(parts)},)" if index_of(self.module.database.table(self.table), access).width > 1 else parts[0]
+        )
 
     def _ranges(self, access: p.RangeAccess) -> str:
-        index = self.module.index(self.table, access.index)
+        index = self._target(access)
         low, high = (f"({self.compiler.value(e)},)" if e is not None else "()" for e in (access.low, access.high))
         flags = f"{access.low_inclusive}, {access.high_inclusive}, {access.nulls}, {self.items}"
         return f"ranges({self.module.reader}, {index}, {self._prefixes(access)}, {low}, {high}, {flags})"
@@ -163,15 +183,22 @@ class IndexReads:
         else:
             low, high = (self._bound(bound, [f"*{prefix}"], access) for bound in (access.low, access.high))
             flags = f"{access.low_inclusive}, {access.high_inclusive}, {access.reverse}, {access.nulls}"
-            one = self._call("range", access.index, f"{low}, {high}, {flags}")
-        merge = self.module.bind("merged_ranges", partial(merged_ranges, self._index(access), access, self.items))
+            one = self._call("range", access, f"{low}, {high}, {flags}")
+        merge = self._global(
+            "merged_ranges", access, lambda store, one: partial(merged_ranges, index_of(store, one), one, self.items)
+        )
         return f"{merge}(map(lambda {prefix}: {one}, {self._prefixes(access)}))"
 
     def _alternatives(self, access: p.RangeAccess, prefixes: str = "") -> str:
-        ranges = KeyRanges(self._index(access), access)
-        values = ", ".join((self._listed if test.is_list else self.compiler.value)(test.value) for test in ranges.tests)
-        read = self.module.bind("key_ranges", ranges.rows)
+        values = self.tested_values(distinct_tests(access))
+        read = self._global("key_ranges", access, lambda store, one: KeyRanges(index_of(store, one), one).rows)
         return f"{read}({self.module.reader}, {prefixes or self._prefixes(access)}, [{values}], {self.items})"
+
+
+def index_of(store: TableStore, access: p.Access | None) -> Index:
+    """The one index that an access path reads."""
+    assert isinstance(access, (p.SeekAccess, p.ListAccess, p.RangeAccess))
+    return primary_of(store) if access.index is None else store.indexes[access.index]
 
 
 def _single(key: Sequence[Expr], lists: Sequence[bool]) -> list[Expr]:

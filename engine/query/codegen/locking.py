@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.partitions.tree import tree_of
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.recheck import recheck
 from exdbsql.engine.query.codegen.top_rows import top_rows
@@ -13,6 +14,7 @@ from exdbsql.engine.query.ir.plan import (
     Limit,
     Plan,
     Project,
+    RowLock,
     Scan,
     Sort,
     With,
@@ -43,7 +45,7 @@ class LockCompiler:
     def locked_rows(self, plan: Limit, offset: str, stop: str, frame: Frame) -> str:
         """Source of the rows of a Limit with locks: an iterator if it is pipelined, or else a list."""
         module = self.module
-        tables = [LockedTable(one, module.database.table(one.table), self._path(plan, one.rel)) for one in plan.locks]
+        tables = [self._table(plan, one) for one in plan.locks]
         stop = frame.assign("stop", stop)
         source = self._candidates(plan, tables, stop, frame)
         if plan is module.pipelined.fetched:
@@ -53,6 +55,11 @@ class LockCompiler:
         locks = f"{module.bind('QueryLocks', QueryLocks)}(txn, {module.reader}, {module.bind('locked', tables)})"
         rows = f"islice({locks}.rows({source}, {len(output_columns(plan))}, lambda count: {wanted}), {offset}, {stop})"
         return rows if plan in module.pipelined else f"list({rows})"
+
+    def _table(self, plan: Limit, lock: RowLock) -> LockedTable:
+        catalog = self.module.database
+        leaves = tree_of(catalog, lock.table).leaves if self.module.is_partitioned(lock.table) else ()
+        return LockedTable(lock, catalog.table(lock.table), self._path(plan, lock.rel), leaves)
 
     def _candidates(self, plan: Limit, tables: list[LockedTable], stop: str, frame: Frame) -> str:
         """Source of the rows to lock. More than `stop` are read if some are skipped or fail their recheck."""

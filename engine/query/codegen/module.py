@@ -78,6 +78,10 @@ class Module(Namespace):
         store: TableStore = self.database.table(table)
         return self.bind(f"table_{table}", store)
 
+    def is_partitioned(self, table: str) -> bool:
+        """Whether the rows of a table are in the stores of its leaves."""
+        return self.database.dictionary.tables[table].partition_key is not None
+
     def index(self, table: str, index: str | None) -> str:
         """The global name of an index; None is the primary key."""
         store: TableStore = self.database.table(table)

@@ -19,6 +19,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
+from exdbsql.engine.partitions.tree import tree_of
 from exdbsql.engine.query.codegen.brief_reads import reads_few_rows
 from exdbsql.engine.query.codegen.harmless import HARMLESS, is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
@@ -36,6 +37,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.access.index_searches import served_filters
+from exdbsql.engine.query.runtime.partition_scans import parts_in_key
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import BOOLEAN
@@ -192,13 +194,25 @@ class _LookupWriter:
 
     def by_key(self, access: PointAccess) -> list[str]:
         key = self._key(access.key)
+        routing, reordering = self._in_leaf(access) if self.module.is_partitioned(self.scan.table) else ([], [])
         return [
+            *routing,
             f"{self.row} = {self.store.row_code(self.table, key)}",
             *self._changed(),
             f"if {self.table} in own:",
             f"    {self.row} = own[{self.table}].writes.get({key}, {self.row})",
+            *reordering,
             *self._one_row(),
         ]
+
+    def _in_leaf(self, access: PointAccess) -> tuple[list[str], list[str]]:
+        """Make `table` the store of the key's leaf. Return the lines before and after the read."""
+        tree, row, self.table = tree_of(self.module.database, self.scan.table), self.row, "store"
+        values = ", ".join(self.compiler.value(access.key[at]) for at in parts_in_key(tree))
+        leaf = f"{self.module.bind('leaf_of', tree.leaf_of)}({values})"
+        routing = [f"leaf = {leaf}", "if leaf is None:", "    return []", "store = leaf.store"]
+        reordering = [f"if {row} and leaf.to_root:", f"    {row} = leaf.to_root({row})"]
+        return routing, reordering * any(one.to_root for one in tree.leaves)
 
     def _key(self, key: Sequence[Expr]) -> str:
         codes = [self.compiler.value(k) for k in key]

@@ -14,6 +14,7 @@ from exdbsql.engine.query.ir.plan import AggregateCall, Scan, walk
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import evaluated_parts, is_volatile
 from exdbsql.engine.query.runtime.routines import Callee, RoutineAggregate, kept
+from exdbsql.schema.model.partition_tree import with_partitions
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
@@ -23,7 +24,8 @@ def use_statement_reads(module: Module, bound: BoundStatement) -> None:
     """Hide from a statement's scans all that is written after its start, or after that of the calling statement."""
     tables = {part.table for part in walk(evaluated_parts(bound)) if isinstance(part, Scan)}
     if tables and module.reader == "txn":
-        names = module.bind("tables", tables)
+        dictionary = module.database.dictionary
+        names = module.bind("tables", {one.name for one in with_partitions(dictionary, map(dictionary.table, tables))})
         module.reader = module.root.assign("reader", f"txn.statement_start.reader(txn, {names})")
 
 

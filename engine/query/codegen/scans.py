@@ -10,9 +10,11 @@ from exdbsql.engine.mvcc.term_search import Matches, StreamedMatches
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.index_reads import Demand, IndexReads, key_of
 from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.partition_scans import PartitionScan, getter
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import (
     HashAccess,
+    PartitionedAccess,
     Plan,
     PointAccess,
     RangeAccess,
@@ -79,10 +81,12 @@ class ScanCompiler:
         self.module.scanned[plan.rel] = plan.table
         access, demand = plan.access, self._take_demand(plan)
         filters: Sequence[Expr] = plan.filters
+        if self.module.is_partitioned(plan.table):
+            return self._partitioned(plan, frame, demand)
         if demand.is_changed and (found := self._filtered(plan, frame)):
             filters = ()
         elif isinstance(access, HashAccess):
-            return self._by_hash(plan, access, frame)
+            return self._by_hash(plan, access, self._one_pass(plan), frame)
         elif plan.keyed:
             return self._keyed(plan, frame, demand)
         elif isinstance(access, PointAccess):
@@ -98,10 +102,23 @@ class ScanCompiler:
         loop = [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {found}"]
         return loop + self.streams.conditions(filters, frame)
 
+    def _partitioned(self, plan: Scan, frame: Frame, demand: Demand) -> list[str]:
+        if isinstance(access := plan.access, PointAccess):
+            return self._by_key(plan, access, frame)
+        assert isinstance(access, PartitionedAccess)
+        place = Frame(self.module, self.module.root.lines) if isinstance(access.common, HashAccess) else frame
+        rows = self.streams.iterable(PartitionScan(plan, self.streams.expressions(place), demand).rows(), access, place)
+        if isinstance(access.common, HashAccess):
+            return self._by_hash(plan, access.common, rows, frame)
+        loop = [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {rows}"]
+        return loop + self.streams.conditions(plan.filters, frame)
+
     def count(self, plan: Plan, frame: Frame) -> str | None:
         """Return the variable that has the number of rows of a stream, or None if no index can count them."""
         if not isinstance(plan, Scan) or plan.filters or self.module.reader != "txn":
             return None
+        if isinstance(plan.access, PartitionedAccess) and plan.access.common is None:
+            return frame.assign("count", PartitionScan(plan, self.streams.expressions(frame), Demand()).count())
         found = index_range(plan, self.module, self.streams.expressions(frame).value, "txn.by_table")
         if found is None:
             return None
@@ -215,10 +232,11 @@ class ScanCompiler:
         compiler = self.streams.expressions(frame)
         key = self.streams.iterable(key_of(access.key, compiler), access.key, frame)
         name = self.streams.variable(plan.rel, plan.alias, frame)
-        loop = [
-            f"for {name} in ({self.module.reader}.get({self.module.store(plan.table)}, {key}),)",
-            f"if {name} is not None",
-        ]
+        if (module := self.module).is_partitioned(plan.table):
+            row = f"{getter(module, plan)}({module.reader}, {key})"
+        else:
+            row = f"{module.reader}.get({module.store(plan.table)}, {key})"
+        loop = [f"for {name} in ({row},)", f"if {name} is not None"]
         return loop + self.streams.conditions(plan.filters, frame)
 
     def _keyed(self, plan: Scan, frame: Frame, demand: Demand) -> list[str]:
@@ -254,7 +272,7 @@ class ScanCompiler:
 
     # hash tables
 
-    def _by_hash(self, plan: Scan, access: HashAccess, frame: Frame) -> list[str]:
+    def _by_hash(self, plan: Scan, access: HashAccess, rows: str, frame: Frame) -> list[str]:
         inner = Frame(self.module, [], {})
         name = self.streams.variable(plan.rel, plan.alias, inner)
         local = [f for f in plan.filters if used_rels(f) <= {plan.rel} and not needs_guard(f)]
@@ -262,7 +280,6 @@ class ScanCompiler:
             local = list(takewhile(local.__contains__, plan.filters))
         outer = [f for f in plan.filters if f not in local]
         table = self.module.name(f"hash_{plan.alias}")
-        rows = self._one_pass(plan)
         loop = [f"for {name} in {rows}", *self.streams.conditions(local, inner)]
         key = ", ".join(f"{name}[{i}]" for i in access.columns)
         if self.module.spills:

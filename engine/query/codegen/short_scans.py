@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from itertools import chain
-from typing import Any
+from typing import Any, NamedTuple
 
 from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame
+from exdbsql.engine.query.codegen.partition_scans import getter
 from exdbsql.engine.query.codegen.scans import ScanCompiler
 from exdbsql.engine.query.ir.plan import Plan, PointAccess, RangeAccess, Scan, SearchAccess, SeekAccess, used_rels
 from exdbsql.engine.query.runtime.scans import row_getter
@@ -27,14 +30,26 @@ class _Unread:
         raise NotShort
 
 
+class _NewestReads(NamedTuple):
+    """Reads by key from stores that are not known in advance."""
+
+    snapshot: int
+    own: Any
+
+    def get(self, store: TableStore, key: Any) -> Any:
+        row = row_getter(store, self.own)(key)
+        if store.changed_at > self.snapshot:
+            raise NotShort
+        return row
+
+
 class ShortScanCompiler(ScanCompiler):
     """Reads each index range before the loops. The generated lines return None to select the general path."""
 
     def clauses(self, plan: Scan, frame: Frame) -> list[str]:
         """The clauses of a scan. The caller must validate the tables that are read by key."""
         if isinstance(plan.access, PointAccess):
-            getter = f"{self.module.bind('row_getter', row_getter)}({self.module.store(plan.table)}, own)"
-            get = self.module.root.assign("get", getter)
+            get = self.module.root.assign("get", self._getter(plan))
             key = self.streams.iterable(key_of(plan.access.key, self.streams.expressions(frame)), plan.access, frame)
             row = self.streams.variable(plan.rel, plan.alias, frame)
             loop = [f"for {row} in ({get}({key}),)", f"if {row} is not None"]
@@ -44,6 +59,13 @@ class ShortScanCompiler(ScanCompiler):
             rows = self._read(plan, frame)
             loop = [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {rows}"]
         return loop + self.streams.conditions(plan.filters, frame)
+
+    def _getter(self, plan: Scan) -> str:
+        module = self.module
+        if not module.is_partitioned(plan.table):
+            return f"{module.bind('row_getter', row_getter)}({module.store(plan.table)}, own)"
+        reader = f"{module.bind('NewestReads', _NewestReads)}(snapshot, own)"
+        return f"{module.bind('partial', partial)}({getter(module, plan)}, {reader})"
 
     def checked_count(self, value: str, clause: str) -> str:
         """Like `ScanCompiler.checked_count`, without a call for usual values."""

@@ -259,7 +259,7 @@ class _Ordering:
 
     def _is_distinct(self, spec: WindowSpec, child: Plan) -> bool:
         """Whether what the rows are parted and ordered by has a key of the table whose rows they are."""
-        if not isinstance(child, Scan):
+        if not isinstance(child, Scan) or self.module.is_partitioned(child.table):  # Its leaves may lack the key.
             return False
         keys = (*spec.partition, *(k.expr for k in spec.order))
         columns = {e.index for e in keys if isinstance(e, Column) and e.rel == child.rel}

@@ -12,6 +12,7 @@ from typing import Final
 
 from exdbsql.engine.query.explain.expressions import show, show_all, show_equal
 from exdbsql.engine.query.explain.nodes import Estimates, PlanNode
+from exdbsql.engine.query.explain.partitions import append_node
 from exdbsql.engine.query.explain.scans import scan_node
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Column, Expr
@@ -19,9 +20,9 @@ from exdbsql.engine.query.ir.plan import Plan, output_columns, provided_rels, re
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, as_tuple
 from exdbsql.engine.query.ir.volatility import evaluated_parts
 from exdbsql.engine.query.rules.access.nearest import nearest_of
-from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.costing.costs import Pricing, is_blocking, subqueries, subqueries_in
 from exdbsql.engine.query.rules.costing.estimates import estimate
+from exdbsql.engine.query.statistics import DatabaseStatistics
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.registry import TYPES
@@ -31,7 +32,7 @@ _COST_UNIT: Final = 0.01
 _VARIABLE_WIDTH: Final = 32
 
 
-def plan_tree(bound: BoundStatement, dictionary: Dictionary, statistics: Statistics) -> PlanNode:
+def plan_tree(bound: BoundStatement, dictionary: Dictionary, statistics: DatabaseStatistics) -> PlanNode:
     """The description of a statement."""
     nodes = list(walk(evaluated_parts(bound)))
     describer = _Describer(dictionary, statistics, [node for node in nodes if isinstance(node, Column)])
@@ -46,7 +47,7 @@ def plan_tree(bound: BoundStatement, dictionary: Dictionary, statistics: Statist
 class _Describer:
     """Describes the parts of one statement, which reads `columns`."""
 
-    def __init__(self, dictionary: Dictionary, statistics: Statistics, columns: list[Column]) -> None:
+    def __init__(self, dictionary: Dictionary, statistics: DatabaseStatistics, columns: list[Column]) -> None:
         self._dictionary, self._statistics, self._pricing = dictionary, statistics, Pricing(statistics)
         self._columns = {(column.rel, column.index): column for column in columns}
 
@@ -86,6 +87,9 @@ class _Describer:
     def _node(self, plan: Plan) -> PlanNode:
         """As in PostgreSQL, a projection, a filter or a WITH clause is a part of the node below it."""
         match plan:
+            case p.Scan() if tree := self._statistics.tree(plan.table):
+                whole = self._bitmap_estimates(plan)._replace(total_cost=self._pricing.cost(plan).total * _COST_UNIT)
+                return append_node(plan, tree, self._statistics, whole)
             case p.Scan():
                 return scan_node(plan, self._dictionary, self._bitmap_estimates(plan))
             case p.Project() | p.Cut():

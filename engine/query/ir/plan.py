@@ -156,14 +156,38 @@ class UnionAccess:
     branches: tuple[Access, ...]
 
 
-Access = PointAccess | SeekAccess | ListAccess | RangeAccess | HashAccess | SearchAccess | TidAccess | UnionAccess
+@immutable
+class Pruning:
+    """The leaves that can pass all `tests`, and one arm of each disjunction. Tests are on `PartitionTree.parts`."""
+
+    tests: tuple[KeyTest, ...] = ()
+    disjunctions: tuple[tuple[Pruning, ...], ...] = ()
+
+
+@immutable
+class PartitionedAccess:
+    """The rows of those leaves of a partitioned table that `pruning` selects at run time.
+
+    `own` has paths for some leaves, by their names. A leaf takes the first one whose leaf has no index that it lacks
+    itself, and otherwise the `common` path.
+    """
+
+    common: Access | None
+    pruning: Pruning
+    own: tuple[tuple[str, Access], ...] = ()
+
+
+Access = (
+    PointAccess | SeekAccess | ListAccess | RangeAccess | HashAccess | SearchAccess | TidAccess | UnionAccess
+) | PartitionedAccess
 
 
 @immutable
 class Scan(Plan):
     """The rows of a table that pass `filters`, as relation `rel`. `access` is None for a full scan.
 
-    With `keyed`, each row ends with the hidden key of a table without a primary key.
+    With `keyed`, each row ends with the hidden key of a table without a primary key. A keyed row of a partitioned table
+    always ends with two values: the number of its leaf, and its key in that leaf.
     `ensured` has the conditions that `access` guarantees. Only a recheck evaluates them, so `walk` omits them.
     `is_barrier` means that the first filters hide rows. No filter may then leave the scan or overtake another.
     """
@@ -774,7 +798,10 @@ def _all_classes(base: type) -> list[type[Any]]:
     return [base, *[c for sub in below for c in _all_classes(sub)]]
 
 
-_NODE_WORDS: Final = ("Expr", "Plan", "Access", "SortKey", "KeyTest", "AggregateCall", "Values", "Window", "FrameBound")
+_NODE_WORDS: Final = (
+    *("Expr", "Plan", "Access", "SortKey", "KeyTest", "Pruning"),
+    *("AggregateCall", "Values", "Window", "FrameBound"),
+)
 
 CHILD_FIELDS: Final[dict[type, tuple[str, ...]]] = {
     cls: tuple(f.name for f in fields(cls) if any(word in str(f.type) for word in _NODE_WORDS))
@@ -782,7 +809,7 @@ CHILD_FIELDS: Final[dict[type, tuple[str, ...]]] = {
         *_all_classes(Plan),
         *_all_classes(Expr),
         *(PointAccess, SeekAccess, ListAccess, RangeAccess, HashAccess, SearchAccess, SortKey, AggregateCall),
-        *(WindowCall, WindowSpec, WindowFrame, FrameBound, KeyTest, TidAccess, UnionAccess),
+        *(WindowCall, WindowSpec, WindowFrame, FrameBound, KeyTest, TidAccess, UnionAccess, PartitionedAccess, Pruning),
     ]
 }
 """For each class of nodes the fields in which there may be other nodes; by their annotations."""

@@ -25,6 +25,8 @@ _recent_keys: Final[dict[int, tuple[Any, ...]]] = {}
 
 def row_identifier(*key: Any) -> int:
     """The ``ctid`` of a key. Non-negative integers keep their order, so row ids follow a node's order of insertion."""
+    if type(key[0]) is tuple:  # The scan of a partitioned table has the key in one column.
+        key = key[0]
     if len(key) == 1 and type(key[0]) is int and key[0] >= 0:
         return key[0]
     packed = pack(key)

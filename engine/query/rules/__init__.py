@@ -26,7 +26,7 @@ from exdbsql.engine.query.ir.plan import (
     Window,
     walk,
 )
-from exdbsql.engine.query.rules.access import access_paths, catalog_lookups
+from exdbsql.engine.query.rules.access import access_paths, catalog_lookups, partitions
 from exdbsql.engine.query.rules.common import Rule, Statistics
 from exdbsql.engine.query.rules.conditions import (
     common_conditions,
@@ -108,8 +108,8 @@ def optimise(plan: Plan, statistics: Statistics) -> Plan:
     """`plan` after all rules. `subquery_probes` comes last, and uses the others to plan subqueries a second time."""
     plan = _applied(RULES, plan, statistics)
     if is_enabled(subquery_probes.apply) and not {HasMatch, InSubquery}.isdisjoint(map(type, walk(plan))):
-        return subquery_probes.apply(plan, statistics, partial(_applied, _PROBE_RULES))
-    return plan
+        plan = subquery_probes.apply(plan, statistics, partial(_applied, _PROBE_RULES))
+    return partitions.apply(plan, statistics)
 
 
 def _applied(rules: Iterable[tuple[Rule, tuple[type, ...]]], plan: Plan, statistics: Statistics) -> Plan:

@@ -8,6 +8,7 @@ from operator import is_
 from typing import Any, Protocol, TypeAlias, TypeVar
 
 from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.engine.partitions.tree import PartitionTree
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Access, Plan, Scan, holds_plan, plan_fields
@@ -32,6 +33,15 @@ class Statistics(Protocol):
 
     def table(self, name: str) -> Table:
         """The definition of a table."""
+
+    def tree(self, name: str) -> PartitionTree | None:
+        """The partitions of a table, or None if it is not partitioned."""
+
+    def partition_key(self, name: str) -> tuple[IndexDef, BoundIndex]:
+        """The `PartitionTree.parts` of a partitioned table, in the form of an index."""
+
+    def further_indexed(self, name: str) -> list[str]:
+        """One leaf for each set of indexes that goes beyond those of a partitioned table, the largest set first."""
 
     def row_count(self, name: str) -> int:
         """How many rows a table has now."""

@@ -17,6 +17,7 @@ from exdbsql.engine.query.ir.plan import (
     Limit,
     LimitWithTies,
     OneRow,
+    PartitionedAccess,
     Plan,
     PointAccess,
     Project,
@@ -61,7 +62,7 @@ def bounding_tables(plan: Plan | None) -> list[str] | None:
         case OneRow() | Aggregate(scalar=True) | Scan(access=PointAccess()):
             return []
         case Scan():
-            return [plan.table]
+            return None if isinstance(plan.access, PartitionedAccess) else [plan.table]
         case Project() | Filter() | Sort() | Cut() | Limit() | LimitWithTies() | Distinct() | Aggregate() | Window():
             return bounding_tables(plan.child)
         case Derived():

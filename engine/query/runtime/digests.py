@@ -11,6 +11,7 @@ from typing import Any
 from exdbsql.engine.txn.table_scan import StreamingScan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.types.codec import pack
@@ -27,6 +28,8 @@ def table_digest(transaction: Transaction, name: str) -> str:
     store = transaction.table(name)
     transaction.access_to(name).require_use(transaction.given_values.current_user, ObjectKey("table", name), "SELECT")
     require_unrestricted(transaction.dictionary, name, transaction.given_values.current_user, "table_digest")
+    if store.definition.partition_key is not None:
+        raise NotSupportedError("table_digest of a partitioned table is not supported", hint="Compare its partitions.")
     transaction.record_scan(store)
     total = count = 0
     for rows in StreamingScan(transaction, store, None, False).batches():

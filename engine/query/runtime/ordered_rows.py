@@ -1,6 +1,6 @@
 """Operators over rows that arrive in order. Each reads little more than its reader asks for."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cmp_to_key, partial
 from heapq import merge
 from itertools import chain, groupby, islice
@@ -37,13 +37,19 @@ def merged(keys: Sequence[Key], sources: Iterable[Iterable[Row]]) -> Iterable[Ro
 
 def merged_ranges(index: Index, access: RangeAccess, items: bool, ranges: Iterable[Iterable[Any]]) -> Iterable[Any]:
     """The rows, or items, of the ordered ranges behind several prefixes, in the order of the other key parts."""
+    key = range_order(index, access)
+    return yielding(merge(*yielding(ranges), key=(lambda item: key(item[1])) if items else key))
+
+
+def range_order(index: Index, access: RangeAccess) -> Callable[[Row], Any]:
+    """The sort key by which an ordered range returns its rows."""
     order, first, keys = index.order, len(access.prefix), []
     for at in range(first, order.width):
         descending = order.descending[at] != access.reverse
         nulls_are_low = order.nulls[at].is_low != (access.nulls_swapped and at == first)
         keys.append((at, descending, nulls_are_low != descending))
     comparable, value_of = cmp_to_key(partial(_compare, keys)), index.value_of
-    return yielding(merge(*yielding(ranges), key=lambda row: comparable(value_of(row[1] if items else row))))
+    return (lambda row: comparable(value_of(row))) if order.width > 1 else lambda row: comparable((value_of(row),))
 
 
 def _compare(keys: Sequence[Key], left: Row, right: Row) -> int:

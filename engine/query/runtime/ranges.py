@@ -10,7 +10,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.query.ir.plan import RangeAccess
+from exdbsql.engine.query.ir.plan import KeyTest, RangeAccess
 from exdbsql.engine.query.runtime.key_intervals import (
     EVERYTHING,
     HIGHEST,
@@ -62,6 +62,11 @@ def distinct_rows(branches: Iterable[Iterable[tuple[Key, Row]]], items: bool) ->
             yield item if items else item[1]
 
 
+def distinct_tests(access: RangeAccess) -> list[KeyTest]:
+    """The tests of all alternatives, each once."""
+    return list(dict.fromkeys(chain.from_iterable(access.alternatives)))
+
+
 class KeyRanges:
     """Turns the `alternatives` of an access into disjoint ranges in key order, once their values are known.
 
@@ -74,7 +79,7 @@ class KeyRanges:
 
     def __init__(self, index: Index, access: RangeAccess) -> None:
         self._index, self._access = index, access
-        numbers = {test: at for at, test in enumerate(dict.fromkeys(chain.from_iterable(access.alternatives)))}
+        numbers = {test: at for at, test in enumerate(distinct_tests(access))}
         self._alternatives = [[(test.part, numbers[test]) for test in tests] for tests in access.alternatives]
         self.tests = list(numbers)
 

@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.partitions.tree import Leaf
 from exdbsql.engine.query.ir.plan import RowLock
 from exdbsql.engine.txn.constraints import write_conflict
 from exdbsql.engine.txn.moved_rows import moved_keys
@@ -35,18 +36,40 @@ _GROWTH: Final = 8
 
 
 class LockedTable(NamedTuple):
-    """A table of a locking clause. `path` has a position in each trace on the way from a result row to the table."""
+    """A table of a locking clause. `path` has a position in each trace on the way from a result row to the table.
+
+    A partitioned table has `leaves`. Its rows are locked through a copy for each `leaf`.
+    """
 
     clause: RowLock
     store: TableStore
     path: tuple[int, ...]
+    leaves: Sequence[Leaf] = ()
+    leaf: Leaf | None = None
 
     def key(self, row: Row) -> Key:
         """The key of the table row behind a result row."""
         for at in self.path:
             row = row[-1][at]
         key_of = self.store.key_of
-        return row[-1] if key_of is None else key_of(row)
+        return row[-1] if key_of is None or self.leaves else key_of(row)
+
+    def by_leaf(self, rows: list[Row]) -> Iterator[tuple["LockedTable", list[Row]]]:
+        """Divide result rows among the leaves. These are in a fixed order, which avoids deadlocks."""
+        groups: dict[int, list[Row]] = {}
+        for row in rows:
+            scanned = row
+            for at in self.path:
+                scanned = scanned[-1][at]
+            groups.setdefault(scanned[-2], []).append(row)
+        for number in sorted(groups):
+            yield self._replace(store=self.leaves[number].store, leaf=self.leaves[number]), groups[number]
+
+    def as_scanned(self, key: Key, row: Row) -> Row:
+        """A stored row in the form of the table's scan."""
+        if (leaf := self.leaf) is not None:
+            return (*(leaf.to_root(row) if leaf.to_root else row), leaf.number, key)
+        return row if self.store.key_of else (*row, key)
 
 
 def recomputed(row: Row, newer: Mapping[int, Row]) -> Row | None:
@@ -97,26 +120,35 @@ class QueryLocks:
 
     def _locked(self, rows: list[Row]) -> list[Row]:
         """Lock the rows of all tables before the recheck, because one commit may have changed both sides of a join."""
-        txn, newer = self._txn, dict[int, dict[int, Row]]()
+        newer = dict[int, dict[int, Row]]()
         for table in self._tables:
-            store, mode = table.store, ROW_STRENGTHS[table.clause.strength]
-            if txn.takes_locks and self._reader is not txn and store in txn.by_table:
-                rows = [row for row in rows if not self._is_own_change(store, table.key(row))]
-            if table.clause.option and rows:
-                rows = self._claimed(rows, table, mode)
-            keys = list(map(table.key, rows))
-            if txn.takes_locks and store.kind is TableKind.DISTRIBUTED and not table.clause.option:
-                txn.locker.await_reservations(store, keys)
-            if txn.takes_locks and ((changed := lock_rows(txn, store, keys, mode, self._snapshot)) or store.moves):
-                newest = follow_moves(txn, store, keys, changed, mode, self._snapshot)
-                rows = list(_surviving(rows, table, newest, newer))
-                keys = [newest[key][0] if key in newest else key for key in map(table.key, rows)]
-            txn.locker.selected.append((store, keys, mode, self._snapshot))
+            if table.leaves:
+                kept = {id(row) for leaf, some in table.by_leaf(rows) for row in self._locked_in(leaf, some, newer)}
+                rows = [row for row in rows if id(row) in kept]
+            else:
+                rows = self._locked_in(table, rows, newer)
         if not newer:
             return rows
         return [
             new for row in rows if give_way() and (new := recomputed(row, newer[id(row)]) if id(row) in newer else row)
         ]
+
+    def _locked_in(self, table: LockedTable, rows: list[Row], newer: dict[int, dict[int, Row]]) -> list[Row]:
+        """The result rows whose row in one store is now locked. See `_surviving` for `newer`."""
+        txn, store, mode = self._txn, table.store, ROW_STRENGTHS[table.clause.strength]
+        if txn.takes_locks and self._reader is not txn and store in txn.by_table:
+            rows = [row for row in rows if not self._is_own_change(store, table.key(row))]
+        if table.clause.option and rows:
+            rows = self._claimed(rows, table, mode)
+        keys = list(map(table.key, rows))
+        if txn.takes_locks and store.kind is TableKind.DISTRIBUTED and not table.clause.option:
+            txn.locker.await_reservations(store, keys)
+        if txn.takes_locks and ((changed := lock_rows(txn, store, keys, mode, self._snapshot)) or store.moves):
+            newest = follow_moves(txn, store, keys, changed, mode, self._snapshot)
+            rows = list(_surviving(rows, table, newest, newer))
+            keys = [newest[key][0] if key in newest else key for key in map(table.key, rows)]
+        txn.locker.selected.append((store, keys, mode, self._snapshot))
+        return rows
 
     def _is_own_change(self, store: TableStore, key: Key) -> bool:
         """Whether this transaction has changed a row since the query began. PostgreSQL then omits the row."""
@@ -151,7 +183,7 @@ def _surviving(
         if (key := table.key(row)) in newest:
             if (version := newest[key][1]) is None:
                 continue
-            newer.setdefault(id(row), {})[table.clause.rel] = version if table.store.key_of else (*version, key)
+            newer.setdefault(id(row), {})[table.clause.rel] = table.as_scanned(key, version)
         yield row
 
 

@@ -2,7 +2,8 @@
 
 A plan depends on every stored name that its binding looked up, whether or not an object had that name. That includes the
 candidates earlier in the search path. It also depends on what these objects name, and a change depends on the tables that
-its foreign keys reach. A plan that reads the system catalogs depends on the whole dictionary.
+its foreign keys reach. A partitioned table needs all its partitions, and a partition the bounds under its ancestors.
+A plan that reads the system catalogs depends on the whole dictionary.
 """
 
 from collections.abc import Iterable, Iterator
@@ -10,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions
 from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.partition_tree import ancestors_of, partitions_of, subtree_of
 from exdbsql.schema.model.search_path import ALL_NAMES, Names
 from exdbsql.schema.model.table import ONLY_CHECKS
 
@@ -58,6 +60,7 @@ class PlanDependencies:
         self.is_general = ALL_NAMES in looked_up
         linked = (name for table, removes in changed for name in _linked(dictionary, table, removes=removes))
         needed = set(linked).union(*map(states.with_references, looked_up))
+        needed.update(*map(states.with_references, _relatives(dictionary, needed)))
         self._path = states.names.path
         self._visible = states.visible
         self._states = {name: states.of(name) for name in needed}
@@ -97,6 +100,12 @@ def _with_references(dictionary: Dictionary, names: set[str]) -> set[str]:
     return found
 
 
+def _relatives(dictionary: Dictionary, names: Iterable[str]) -> set[str]:
+    """The partitions and the ancestors of the tables among some names."""
+    tables = [one for one in map(dictionary.tables.get, names) if one and (one.partition_key or one.partition_of)]
+    return {one.name for table in tables for one in (*subtree_of(dictionary, table), *ancestors_of(dictionary, table))}
+
+
 def _linked(dictionary: Dictionary, table: str, *, removes: bool) -> Iterator[str]:
     """The tables that the foreign key checks and actions of a change can reach."""
     yield from (key.parent for key in dictionary.tables[table].foreign_keys)
@@ -120,6 +129,7 @@ def _state(definitions: Catalog, names: Names, name: str) -> tuple[object, ...]:
             store,
             indexes,
             children,
+            [(one.name, one.partition_of) for one in partitions_of(dictionary, dictionary.tables[name])],
             dictionary.sequences_of(name),
             dictionary.triggers.get(name),
             (security := dictionary.policies.get(name)),

@@ -28,6 +28,8 @@ class SystemColumns(NamedTuple):
 
     row_id: Column | None = None
     xmax: Expr | None = None
+    leaf: Column | None = None
+    """In a partitioned table, the number of the row's leaf."""
 
 
 @dataclass(slots=True)

@@ -62,6 +62,8 @@ class SegmentFunctions:
         require_unrestricted(
             self._database.engine.dictionary, stored, self._session.settings.current_user, "reading segments"
         )
+        if store.definition.partition_key is not None:
+            raise NotSupportedError("segments of a partitioned table are not supported", hint="Read its partitions.")
         if form not in (None, form_of(store, self._database.engine.dictionary)):
             raise altered(stored)
         return store

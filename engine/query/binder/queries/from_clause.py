@@ -103,7 +103,8 @@ class FromBinder:
         source = table_source(table, alias, rel)
         source.names = renamed(self.context, source.names, node.alias)
         self.scope.add(source)
-        return scan_of(source, keyed=table.primary_key is None if node.sample else needs_row_ids(self.context, table))
+        keyed = bool(node.sample and not table.primary_key) or needs_row_ids(self.context, table)
+        return scan_of(source, keyed=keyed, only=node.only)
 
     def view(self, view: View, alias: str, rel: int, node: syntax.TableRef) -> Plan:
         """A view is its query, bound for itself: it sees neither the statement's literals nor its common tables."""

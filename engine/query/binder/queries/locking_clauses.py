@@ -214,12 +214,11 @@ def _kind_of(source: Source, plan: Plan) -> str:
 
 
 def with_row_ids(plan: Plan, locks: tuple[RowLock, ...], context: StatementContext) -> Plan:
-    """Make the scans of locked tables without a primary key return their row ids."""
+    """Make the scans of locked tables without a primary key return their row ids, and partitioned ones their leaves."""
     match plan:
-        case Scan(table=name, keyed=False) if (
-            any(lock.rel == plan.rel for lock in locks) and not context.tables[name].primary_key
-        ):
-            return replace(plan, width=plan.width + 1, keyed=True)
+        case Scan(table=name, keyed=False) if any(lock.rel == plan.rel for lock in locks):
+            added = 2 if context.tables[name].partition_key else 0 if context.tables[name].primary_key else 1
+            return replace(plan, width=plan.width + added, keyed=added > 0)
         case Filter() | ProjectSet():
             return replace(plan, child=with_row_ids(plan.child, locks, context))
         case Join(left=left, right=right):

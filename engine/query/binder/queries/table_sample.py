@@ -37,7 +37,9 @@ def sampled(from_: FromBinder, scan: Plan, node: syntax.TableSample) -> Plan:
     )
     fraction = _once(_call(DOUBLE, sample_fraction, percentage))
     seed = _once(_call(DOUBLE, sample_seed, *repeatable, volatility="immutable" if repeatable else "volatile"))
-    return Filter(scan, (_call(BOOLEAN, is_sampled, fraction, seed, *key_of(source)),))
+    return Filter(
+        scan, (_call(BOOLEAN, is_sampled, fraction, seed, *key_of(source), *filter(None, [source.system.leaf])),)
+    )
 
 
 def _call(result: SqlType, function: Callable[..., Any], *args: Expr, volatility: str = "immutable") -> Call:

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
 
+from exdbsql.engine.query.binder.system.partition_columns import needs_leaves, partitioned_scan
 from exdbsql.engine.query.functions.aggregates import is_aggregate_name
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
 from exdbsql.engine.query.ir.plan import Scan
@@ -30,6 +31,8 @@ _TRANSACTION_FUNCTIONS: Final = re.compile("txid|xact|snapshot")
 
 def needs_row_ids(context: StatementContext, table: Table) -> bool:
     """Whether the scans of a table must return its hidden keys."""
+    if table.partition_key is not None:
+        return needs_leaves(context)
     if table.primary_key is not None:
         return False
     if "row ids" not in context.made:
@@ -40,9 +43,11 @@ def needs_row_ids(context: StatementContext, table: Table) -> bool:
     return bool(context.made["row ids"])
 
 
-def scan_of(source: Source, *, keyed: bool) -> Scan:
+def scan_of(source: Source, *, keyed: bool, only: bool = False) -> Scan:
     """The scan of a table, whose `source` gets the system columns. `keyed` appends the hidden key to each row."""
     assert source.table is not None
+    if source.table.partition_key is not None:
+        return partitioned_scan(source, keyed=keyed, only=only)
     width = len(source.names)
     source.system = SystemColumns(Column(BIGINT, False, source.rel, width, "key") if keyed else None)
     return Scan(source.rel, source.table.name, source.alias, width + keyed, keyed=keyed)

@@ -33,7 +33,7 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.volatility import has_effects
-from exdbsql.engine.query.rules.access.candidate_indexes import Candidate, KeyPart, candidate_indexes
+from exdbsql.engine.query.rules.access.candidate_indexes import Candidate, KeyPart, candidate_indexes, partition_key
 from exdbsql.engine.query.rules.access.index_conditions import Conditions, list_length
 from exdbsql.engine.query.rules.access.index_paths import SOME_ROWS, IndexMatch, Path
 from exdbsql.engine.query.rules.access.index_searches import searches
@@ -176,6 +176,8 @@ def _estimated_paths(scan: Scan, statistics: Statistics) -> list[Path]:
                 return [path]
             found.append(path)
     found += [*_tid_paths(conditions, statistics), *_search_paths(scan, statistics)]
+    if (tree := statistics.tree(scan.table)) and not conditions.on(partition_key(scan, statistics)[0]):
+        found = [replace(path, startup=path.startup * len(tree.leaves)) for path in found]  # No leaf is pruned.
     ors = [condition for condition, _ in conditions.disjunctions]
     for condition, arms in conditions.disjunctions:
         if len(arms) <= _MOST_ARMS and not any(_covers(path, condition, scan) for path in found):

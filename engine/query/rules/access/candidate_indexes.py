@@ -119,6 +119,17 @@ def computed_candidate(
         return None
     predicate = [one for one in filters if any(matcher.is_ensured(one, known, context) for known in bound.where)]
     matcher.pin(matched=True)
+    parts, entries = _key_parts(index, bound, scan, statistics), statistics.entries(scan.table, index.name)
+    restrictions = 0 if index.where is None else max(1, len(bound.where))
+    return Candidate(index.name, parts, bound.unique, tuple(predicate), restrictions, entries)
+
+
+def partition_key(scan: Scan, statistics: Statistics) -> tuple[KeyPart, ...]:
+    """The key parts of all levels of a partitioned table."""
+    return _key_parts(*statistics.partition_key(scan.table), scan, statistics)
+
+
+def _key_parts(index: IndexDef, bound: BoundIndex, scan: Scan, statistics: Statistics) -> tuple[KeyPart, ...]:
     table = statistics.table(scan.table)
     parts = []
     for column, part, own, within in zip(
@@ -130,9 +141,7 @@ def computed_candidate(
             parts.append(KeyPart(expr, column.descending, nulls_first))
         else:
             parts.append(KeyPart(part, column.descending, nulls_first, _comparison(statistics, scan.rel, own, within)))
-    entries = statistics.entries(scan.table, index.name)
-    restrictions = 0 if index.where is None else max(1, len(bound.where))
-    return Candidate(index.name, tuple(parts), bound.unique, tuple(predicate), restrictions, entries)
+    return tuple(parts)
 
 
 def _comparison(

@@ -4,7 +4,18 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr
-from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Project, Scan, Sort, provided_rels, used_rels, walk
+from exdbsql.engine.query.ir.plan import (
+    Filter,
+    Join,
+    PartitionedAccess,
+    Plan,
+    Project,
+    Scan,
+    Sort,
+    provided_rels,
+    used_rels,
+    walk,
+)
 from exdbsql.engine.query.ir.volatility import gives_the_same, is_volatile
 from exdbsql.engine.query.runtime.batch_forms import BatchForm
 from exdbsql.schema.types.sql_types import DOUBLE
@@ -87,7 +98,7 @@ def _scans(plan: Plan) -> Iterator[Scan]:
     pending = [plan]
     while pending:
         match pending.pop():
-            case Scan(keyed=False, is_barrier=False) as scan:
+            case Scan(keyed=False, is_barrier=False) as scan if not isinstance(scan.access, PartitionedAccess):
                 yield scan
             case Filter(child=child) | Join(kind="left", left=child):
                 pending.append(child)

@@ -158,6 +158,8 @@ class Pricing:
         return Cost(0.0, self._rows(plan) * unit_costs.ROW)
 
     def _scan(self, scan: Scan) -> Cost:
+        if isinstance(scan.access, p.PartitionedAccess):
+            scan = replace(scan, access=scan.access.common)
         statistics, tests = self._statistics, unit_costs.FILTER * len(scan.filters)
         if scan.access is None:
             path = access_paths.best_path(scan, statistics) if scan.filters else None
