@@ -23,6 +23,7 @@ from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.action_order import in_steps
 from exdbsql.schema.changes.alter_changes import ordered
+from exdbsql.schema.changes.partition_statements import partition_steps
 from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
@@ -40,6 +41,9 @@ _NO_TABLES: Final[dict[str, TableStore]] = {}
 
 def single_steps(before: Dictionary, statement: DdlStatement) -> Iterator[tuple[DdlStatement, Dictionary]]:
     """The statement, taken apart into steps, each with the dictionary that it makes; none where it does nothing."""
+    if isinstance(statement, AlterTable) and (steps := partition_steps(before, statement)) is not None:
+        yield from steps.taken
+        return
     if not isinstance(statement, AlterTable) or len(statement.actions) < 2:
         made = before.with_ddl(statement)
         if made is not before:

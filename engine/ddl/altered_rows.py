@@ -34,6 +34,7 @@ from exdbsql.engine.ddl.new_columns import (
     without_value,
 )
 from exdbsql.engine.ddl.own_writes import move_writes, rewrite_rows
+from exdbsql.engine.ddl.partition_checks import bound_check, refuse_narrowing
 from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.rehearsal import FEW_ROWS, finish_conversion
 from exdbsql.engine.ddl.widening import only_widens
@@ -98,6 +99,7 @@ class Action:
         base: the dictionary of the committed tables.
         has_layouts: the database has feature level 3.
         proven_keys: the foreign keys of `new` that hold for the committed rows of all nodes.
+        narrowed_by: the partition, at or above the table, whose constraint the action narrows. It changes nothing else.
     """
 
     statement: DdlStatement
@@ -110,10 +112,13 @@ class Action:
     base: Dictionary
     has_layouts: bool
     proven_keys: tuple[ForeignKey, ...] = ()
+    narrowed_by: Table | None = None
 
     def row_change(self, transaction: object = None) -> RowChange:
         """The compiled function that converts and validates a row. Unchanged rows still satisfy the earlier checks."""
         new = self.new
+        if self.narrowed_by is not None:
+            return bound_check(self.before, self.made, new, self.narrowed_by)
         if isinstance(self.statement, AlterTable) and not self.retyped_columns and new.columns == self.old.columns:
             earlier = set(self.old.checks)
             new = replace(new, checks=tuple(check for check in new.checks if check not in earlier))
@@ -165,9 +170,13 @@ class Action:
     @property
     def needs_rewrite(self) -> bool:
         """Whether the stored table must be replaced. Index expressions are bound to the types and schemas they name."""
-        return needs_rebuild(self.old, self.new) or (
-            isinstance(self.statement, AlterType | NamespaceStatement)
-            and not all(index.is_plain for index in self.made.indexes_of(self.new.name))
+        return (
+            self.narrowed_by is not None
+            or needs_rebuild(self.old, self.new)
+            or (
+                isinstance(self.statement, AlterType | NamespaceStatement)
+                and not all(index.is_plain for index in self.made.indexes_of(self.new.name))
+            )
         )
 
 
@@ -276,6 +285,8 @@ def _refuse_new_unique_values(action: Action) -> None:
 
 def _refuse_for_node_local(action: Action) -> None:
     statement, old, new = action.statement, action.old, action.new
+    if action.rows_differ and action.narrowed_by is not None:
+        raise refuse_narrowing(new)
     if action.rows_differ and not isinstance(statement, AlterType) and not only_renames(statement):
         if action.has_layouts and not _new_foreign_keys(action):
             old = replace(
@@ -496,7 +507,9 @@ def _added_sources(action: Action, transaction: "Transaction") -> dict[str, Sour
 
 
 def _may_reject_rows(action: Action, step: RowMapping) -> bool:
-    """Whether a row may violate a NOT NULL or CHECK constraint after the action."""
+    """Whether a row may violate a NOT NULL, CHECK or partition constraint after the action."""
+    if action.narrowed_by is not None:
+        return True
     if only_renames(action.statement):
         return False
     old, new = expanded(action.old), expanded(action.new)

@@ -12,6 +12,7 @@ from typing import Final
 from exdbsql.engine.ddl.ddl_commits import definitions_conflict
 from exdbsql.engine.ddl.definition_changes import is_same_table
 from exdbsql.engine.ddl.own_writes import move_writes
+from exdbsql.engine.ddl.partition_checks import has_validated_bounds
 from exdbsql.engine.mvcc.derived_rows import omitting
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.catalogs import PrivateCatalog
@@ -101,6 +102,11 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
         old and new and new.id not in tables and shared[new.id] is not catalog.shared.get(new.id)
         for old, new in changed
     ):
+        raise definitions_conflict()
+    checked = {
+        table.name for one, (table, _) in tables.items() if one not in shared or catalog.altered[one].is_rewritten
+    }
+    if not has_validated_bounds(catalog.dictionary, base, made, checked):
         raise definitions_conflict()
     _check_written_tables(transaction, catalog)
     own, altered = {}, dict(catalog.altered)

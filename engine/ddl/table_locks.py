@@ -5,6 +5,7 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes, is_same_table
+from exdbsql.engine.ddl.partition_locks import locks_in_trees
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
@@ -73,8 +74,8 @@ def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, in
         case CreateView(view=view):
             names, mode = list(read_relations(view.query)), modes.ACCESS_SHARE_LOCK
         case _:
-            return {}
-    return {dictionary.tables[name].id: mode for name in names if name in dictionary.tables}
+            names, mode = [], modes.ACCESS_SHARE_LOCK
+    return locks_in_trees(dictionary, statement, list(filter(None, map(dictionary.tables.get, names))), mode)
 
 
 def is_concurrent(statement: DdlStatement) -> bool:

@@ -47,6 +47,7 @@ from exdbsql.schema.model.ddl_statements import (
     AlterTrigger,
     AlterType,
     AlterView,
+    AttachIndex,
     CommentOn,
     CommentOnRoutine,
     CommentOnTrigger,
@@ -112,7 +113,7 @@ def _targets(statement: DdlStatement) -> Iterable[str]:
     match statement:
         case DropTable() | DropIndex() | DropSequence() | DropView():
             return statement.names
-        case AlterView() | AlterTable() | AlterIndex() | AlterSequence() | SetViewOptions():
+        case AlterView() | AlterTable() | AlterIndex() | AttachIndex() | AlterSequence() | SetViewOptions():
             return [statement.name]
         case CreateTable(one) | CommentOn(one) | CreateRoutine(one) | AlterRoutine(one) | CommentOnRoutine(one):
             return [one.name]

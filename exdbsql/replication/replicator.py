@@ -520,10 +520,12 @@ class Replication:
         """The state machine learns of an activation only with the next entry, so the engine is told here."""
         if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
             self.prefer_level(ENTRY_INDEX_KEYS)
-        if (catalog := transaction.catalog) is not None and any(
-            new and new.has_parameters for _, new in changed_tables(catalog.base, catalog.dictionary)
-        ):
-            self.node.require_level(LEVEL_3_DDL, "the on_conflict or storage parameter of a table")
+        catalog = transaction.catalog
+        for _, table in () if catalog is None else changed_tables(catalog.base, catalog.dictionary):
+            if table is not None and table.has_parameters:
+                self.node.require_level(LEVEL_3_DDL, "the on_conflict or storage parameter of a table")
+            if table is not None and table.is_in_partition_tree:
+                self.node.require_level(LEVEL_3_DDL, "a partitioned table")
         if catalog is not None and (entries := changed_optional_entries(catalog.base, catalog.dictionary)):
             self.node.require_level(LEVEL_3_DDL, without_prefixes(described_entry(*entries[0])))
         self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS

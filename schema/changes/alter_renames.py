@@ -14,6 +14,7 @@ from exdbsql.schema.changes.view_dependencies import RelationChange, with_adapte
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable
 from exdbsql.schema.model.expressions import with_renamed_column
+from exdbsql.schema.model.partition_tree import partitions_of
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, UniqueKey
 from exdbsql.schema.model.table_rules import require_new_constraint, require_new_relation
 
@@ -30,9 +31,13 @@ def rename_table(dictionary: "Dictionary", table: Table, action: RenameTable) ->
 
     def follow(child: Table) -> Table:
         keys = tuple(replace(key, parent=new) if key.parent == old else key for key in child.foreign_keys)
-        return replace(child, foreign_keys=keys)
+        place = child.partition_of
+        if place is not None and place.parent == old:
+            place = place._replace(parent=new)
+        return replace(child, foreign_keys=keys, partition_of=place)
 
     tables = {child.name: follow(child) for child, _ in dictionary.referencing(old)}
+    tables |= {child.name: follow(child) for child in partitions_of(dictionary, table)}
     tables[new] = replace(tables.pop(old, table), name=new)
     made = dictionary.changed(
         tables=dictionary.tables.edited(tables.items(), (old,)),
@@ -90,6 +95,10 @@ def _renamed(table: Table, old: str, new: str) -> Table:
         ),
         primary_key=key(table.primary_key) if table.primary_key else None,
         uniques=tuple(map(key, table.uniques)),
+        partition_key=table.partition_key
+        and table.partition_key.rewritten(
+            lambda text: _text(text, old, new), lambda name: new if name == old else name
+        ),
         on_conflict=replace(table.on_conflict, column=new) if table.on_conflict.column == old else table.on_conflict,
         checks=tuple(replace(check, expression=_text(check.expression, old, new)) for check in table.checks),
         foreign_keys=tuple(

@@ -27,6 +27,7 @@ from exdbsql.schema.changes.object_changes import (
 from exdbsql.schema.changes.object_renames import rename_view
 from exdbsql.schema.changes.other_relations import for_actual_kind
 from exdbsql.schema.changes.ownership import authorize_ddl, set_view_options, with_owners
+from exdbsql.schema.changes.partition_statements import partition_steps, with_followed_partitions
 from exdbsql.schema.changes.policy_changes import POLICY_CHANGES
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.routine_followers import with_followers
@@ -112,10 +113,13 @@ def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
             "LIKE in a list of definitions is not supported", hint="Execute each statement separately."
         )
     stmt = for_actual_kind(dictionary, stmt)
+    if (steps := partition_steps(dictionary, stmt)) is not None:
+        return steps.dictionary
     authorize_ddl(dictionary, stmt)
     made = with_materialized_views(_CHANGES[type(stmt)], dictionary, stmt)
     if made is dictionary:
         return made
     made = with_owners(dictionary, with_followers(dictionary, with_current_types(dictionary, made, stmt), stmt), stmt)
+    made = with_followed_partitions(dictionary, made, stmt)
     require_extensions(dictionary, made)
     return made

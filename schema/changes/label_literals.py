@@ -71,7 +71,8 @@ class LabelLiterals:
             )
 
         checks = tuple(replace(one, expression=self._expression(one.expression, table.name)) for one in table.checks)
-        return replace(table, columns=tuple(map(column, table.columns)), checks=checks)
+        key = table.partition_key and table.partition_key.rewritten(partial(self._expression, table=table.name))
+        return replace(table, columns=tuple(map(column, table.columns)), checks=checks, partition_key=key)
 
     def _index(self, index: IndexDef) -> IndexDef:
         text = partial(self._expression, table=index.table)

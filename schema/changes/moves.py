@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
 _AFFECTED: Final = {
-    "relation": (("tables", "indexes", "sequences", "views"), ("name", "columns", "parent", "type")),
+    "relation": (("tables", "indexes", "sequences", "views"), ("name", "columns", "parent", "partition of", "type")),
     "type": (("types",), ("name", "type")),
     "schema": (("schemas",), ("schema",)),
     "database": (("databases",), ("database",)),
@@ -123,6 +123,8 @@ class _Move:
             query=self._text(one.name, one.query),
             checks=tuple(replace(check, expression=self._text(one.name, check.expression)) for check in one.checks),
             foreign_keys=tuple(replace(key, parent=self.name(key.parent)) for key in one.foreign_keys),
+            partition_key=one.partition_key and one.partition_key.rewritten(lambda text: self._text(one.name, text)),
+            partition_of=one.partition_of and one.partition_of._replace(parent=self.name(one.partition_of.parent)),
         )
         return one if made == one else with_constraint_names(made)
 

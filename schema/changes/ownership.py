@@ -24,7 +24,7 @@ from exdbsql.schema.model.access import (
     schema_key,
 )
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
-from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, RenameTable, SetFiring
+from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AttachPartition, RenameTable, SetFiring
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.search_path import missing_schema
 from exdbsql.schema.model.table import ForeignKey
@@ -73,7 +73,7 @@ def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement) -> None
     for key in altered:
         if not (is_drop and access.owns(user, schema_key(key.name))):
             access.require_owner(user, key)
-    for name in (*created, *named) if _adds_name(statement) else ():
+    for name in (created or named) if _adds_name(statement) else ():
         access.require(user, schema_key(name), "CREATE")
     if isinstance(statement, ddl.AlterTable) and _switches_keys(dictionary, statement):
         raise denied('permission denied: "RI_ConstraintTrigger" is a system trigger')
@@ -114,6 +114,10 @@ def _altered(dictionary: "Dictionary", statement: ddl.DdlStatement) -> list[Obje
     names: tuple[str, ...]
     is_type = isinstance(statement, (ddl.AlterType, ddl.DropType))
     match statement:
+        case ddl.CreatePartition():
+            names = (statement.parent,)
+        case ddl.AttachIndex(name, partition) | ddl.AlterTable(name, (AttachPartition(partition),)):
+            names = name, partition
         case ddl.CreateTable() | ddl.CreateSequence() | ddl.CreateType() | ddl.NoEffect():
             names = ()
         case ddl.AlterDomain(old):

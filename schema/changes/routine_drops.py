@@ -83,7 +83,8 @@ def without_uses(dictionary: "Dictionary", uses: Iterable[Use]) -> "Dictionary":
             others = [one for one in dictionary.triggers.get(owner.relation, ()) if one.name != owner.name]
             dictionary = with_triggers(dictionary, owner.relation, others)
         elif (statement := _removal(dictionary, use)) is not None:
-            dictionary = dictionary.with_ddl(statement)
+            # Each partition has a use of its own, except for that in its parent's key.
+            dictionary = dictionary.with_ddl(replace(statement, is_step=use.place != "key"))
     return dictionary
 
 
@@ -97,6 +98,7 @@ def _removal(dictionary: "Dictionary", use: Use) -> ddl.DdlStatement | None:
         return ddl.AlterTable(index.table, (DropConstraint(name, True),))
     drops = {
         "query": ddl.DropMaterializedView if name in dictionary.tables else ddl.DropView,
+        "key": ddl.DropTable,
         "index": ddl.DropIndex,
         "domain default": ddl.DropType,
     }

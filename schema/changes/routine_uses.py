@@ -43,6 +43,7 @@ def described(dictionary: "Dictionary", use: Use) -> str:
         "generated": f"column {member} of table {owner.name}",
         "check": f"constraint {member} on table {owner.name}",
         "query": f"{'materialized ' * (owner.name in dictionary.tables)}view {owner.name}",
+        "key": f"table {owner.name}",
         "index": f"index {owner.name}",
         "domain default": f"type {owner.name}",
         "domain check": f"constraint {member}",

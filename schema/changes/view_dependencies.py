@@ -19,6 +19,7 @@ from exdbsql.schema.model.references import with_renamed_string, with_renamed_ty
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_texts import Rewrite, StoredText, with_texts
 from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -65,6 +66,8 @@ class ViewResolver:
     is_member: Callable[[Manifest, str, Sequence[str] | None], bool]
     qualified_statement: Callable[[str, Routine | None, "Names"], str]
     named_routine: Callable[[str, "Names"], Routine]
+    partition_key_types: Callable[["Dictionary", Table], list[SqlType]] = field(kw_only=True)
+    check_partition_key: Callable[["Dictionary", Table], None] = field(kw_only=True)
 
 
 _resolver: ViewResolver | None = None

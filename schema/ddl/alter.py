@@ -1,6 +1,6 @@
 """Parses ALTER TABLE. Checks that need the current definition of the table are in `schema.changes`.
 
-Schemas, partitions, rules, row-level security and inheritance raise an error that names the feature.
+Schemas, rules, row-level security and inheritance raise an error that names the feature.
 """
 
 from dataclasses import replace
@@ -10,9 +10,10 @@ from exdbsql.schema.ddl.constraints import TableDraft, read_table_constraint, sk
 from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.foreign_keys import read_timing
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_table_name
+from exdbsql.schema.ddl.partitions import read_partition_action
 from exdbsql.schema.ddl.sequences import read_identity_changes, read_identity_kind, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_setting, read_collation, read_table_setting
-from exdbsql.schema.ddl.table import read_column
+from exdbsql.schema.ddl.table import constraints_of, read_column
 from exdbsql.schema.ddl.triggers import read_firing
 from exdbsql.schema.model.ddl_actions import (
     AddColumn,
@@ -37,7 +38,7 @@ from exdbsql.schema.model.ddl_actions import (
 )
 from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.expressions import check_expression, default_expression, generated_expression
-from exdbsql.schema.model.table import Check, IndexDef, UniqueKey
+from exdbsql.schema.model.table import IndexDef, UniqueKey
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import read_declared_type
@@ -49,13 +50,16 @@ _FEATURE_WORDS = ("always", "replica", "trigger", "rule", "force", "row", "level
 def read_alter_table(reader: TokenReader) -> AlterTable:
     """What follows ALTER TABLE."""
     if_exists = read_if_exists(reader)
+    only = reader.next_is("only")
     name = read_table_name(reader)
+    if (action := read_partition_action(reader, name)) is not None:
+        return AlterTable(name, (action,), if_exists)
     if reader.accept("rename"):
-        return AlterTable(name, (_read_rename(reader),), if_exists)
+        return AlterTable(name, (_read_rename(reader),), if_exists, only=only)
     actions = [_read_action(reader, name)]
     while reader.accept_symbol(","):
         actions.append(_read_action(reader, name))
-    return AlterTable(name, tuple(actions), if_exists)
+    return AlterTable(name, tuple(actions), if_exists, only=only)
 
 
 def _read_rename(reader: TokenReader) -> AlterAction:
@@ -126,23 +130,13 @@ def _read_use_index(reader: TokenReader) -> UseIndex | None:
 def _read_add_constraint(reader: TokenReader, table: str) -> AlterAction:
     draft = TableDraft(table)
     read_table_constraint(reader, draft)
-    action = replace(_constraints_of(reader, draft)[0], include=tuple(name for name, _ in draft.included))
+    action = replace(constraints_of(reader, draft)[0], include=tuple(name for name, _ in draft.included))
     token = reader.peek()
     if not reader.accept("not", "valid"):
         return action
     if isinstance(action.constraint, UniqueKey | IndexDef):
         raise reader.not_supported("NOT VALID for a PRIMARY KEY or UNIQUE constraint", at=token)
-    return AddConstraint(replace(action.constraint, is_valid=False))
-
-
-def _constraints_of(reader: TokenReader, draft: TableDraft) -> tuple[AddConstraint, ...]:
-    """What the draft holds, the columns of its expressions not yet checked."""
-    found = [AddConstraint(draft.primary_key, primary=True)] if draft.primary_key else []
-    found += [AddConstraint(key, primary=key.is_primary) for key in draft.uniques]
-    for name, start, end in draft.checks:
-        with within(reader, start):
-            found.append(AddConstraint(Check(name, check_expression(reader.slice(start, end), draft.name, None))))
-    return (*found, *map(AddConstraint, draft.foreign_keys))
+    return replace(action, constraint=replace(action.constraint, is_valid=False))
 
 
 def _read_add_column(reader: TokenReader, table: str) -> AddColumn:
@@ -156,7 +150,7 @@ def _read_add_column(reader: TokenReader, table: str) -> AddColumn:
                 column, generated=generated_expression(reader.slice(start, end), table, None, [column.name])
             )
     sequence = draft.sequences[0][1] if draft.sequences else None
-    return AddColumn(column, _constraints_of(reader, draft), if_not_exists, sequence)
+    return AddColumn(column, constraints_of(reader, draft), if_not_exists, sequence)
 
 
 def _read_alter_column(reader: TokenReader, table: str) -> AlterAction:

@@ -39,6 +39,7 @@ class TableDraft:
         constraint_names: those that were written, keys and checks.
         generated: of each generated column, its name and the offsets between which the expression stands.
         sequences: of each serial or identity column, its name and the options of its sequence.
+        no_inherit: a CHECK has NO INHERIT.
     """
 
     name: str
@@ -53,6 +54,7 @@ class TableDraft:
     exclusions: list[IndexDef] = field(default_factory=list)
     generated: list[tuple[str, int, int]] = field(default_factory=list)
     sequences: list[tuple[str, SequenceOptions]] = field(default_factory=list)
+    no_inherit: bool = False
 
     def add_key(self, key: UniqueKey, *, primary: bool) -> None:
         """Add a PRIMARY KEY or UNIQUE constraint. Raises ProgrammingError 42P16 for a second primary key."""
@@ -90,7 +92,7 @@ def read_table_constraint(reader: TokenReader, draft: TableDraft) -> bool:
         draft.foreign_keys.append(read_references(reader, name, columns))
     elif reader.accept("check"):
         draft.checks.append((name, *reader.inside_parentheses()))
-        reader.accept("no", "inherit")
+        draft.no_inherit |= reader.accept("no", "inherit")
     elif reader.accept("primary"):
         reader.expect("key")
         _read_table_key(reader, draft, name, primary=True, at=token)
@@ -153,7 +155,7 @@ def read_column_constraint(reader: TokenReader, draft: TableDraft, seen: set[str
         draft.add_key(UniqueKey(name, (column.name,), *_read_key_options(reader), nulls_equal), primary=False)
     elif reader.accept("check"):
         draft.checks.append((name, *reader.inside_parentheses()))
-        reader.accept("no", "inherit")
+        draft.no_inherit |= reader.accept("no", "inherit")
     elif reader.accept("references"):
         draft.foreign_keys.append(read_references(reader, name, (column.name,)))
     elif reader.accept("generated"):

@@ -5,7 +5,6 @@ The engine checks the method and the classes (:mod:`exdbsql.engine.mvcc.index_me
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read_table_name
 from exdbsql.schema.ddl.storage import accept_tablespace, read_collation, read_parameters, read_qualified_name
@@ -25,6 +24,7 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     if_not_exists = read_if_not_exists(reader)
     name = "" if reader.next_is("on") and not if_not_exists else reader.name("an index name")
     reader.expect("on")
+    only = reader.next_is("only")
     table = read_table_name(reader)
     method = read_index_method(reader, unique=unique) if reader.accept("using") else "btree"
     columns = _read_columns(reader, table)
@@ -37,7 +37,7 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     index = IndexDef(name, table, columns, unique, condition, include, nulls_equal, method, tuple(options.items()))
     if method == "btree":
         index = replace(index.as_btree(), options=index.options)
-    return CreateIndex(index, if_not_exists, concurrently)
+    return CreateIndex(index, if_not_exists, concurrently, only=only)
 
 
 def _read_columns(reader: TokenReader, table: str) -> tuple[IndexColumn, ...]:
@@ -53,11 +53,10 @@ def _read_columns(reader: TokenReader, table: str) -> tuple[IndexColumn, ...]:
 
 def read_index_column(reader: TokenReader, table: str, before: list[IndexColumn]) -> IndexColumn:
     """One part of a key, which follows those in `before`."""
-    token, following = reader.peek(), reader.peek(1)
-    if token is not None and (token.is_symbol("(") or (following is not None and following.is_symbol("(", "."))):
-        name, expression = "", _read_expression(reader, table, token)
-    else:
-        name, expression = reader.name("a column"), None
+    token = reader.peek()
+    name, expression = "", read_key_expression(reader, table, "index expressions")
+    if expression is None:
+        name = reader.name("a column")
         with reader.at(token):
             # Whether the column exists is for the dictionary to say; that it comes once is seen here.
             require_key_column(name, (name,), [column.name for column in before])
@@ -67,8 +66,11 @@ def read_index_column(reader: TokenReader, table: str, before: list[IndexColumn]
     return IndexColumn(name, descending, expression, nulls_swapped, operator_class, class_sql)
 
 
-def _read_expression(reader: TokenReader, table: str, token: Token) -> str:
-    """An expression in parentheses, or a call of a function."""
+def read_key_expression(reader: TokenReader, table: str, place: str) -> str | None:
+    """Consume an expression in parentheses or a call of a function, if one comes next."""
+    token, following = reader.peek(), reader.peek(1)
+    if token is None or not (token.is_symbol("(") or (following is not None and following.is_symbol("(", "."))):
+        return None
     start = token.start
     if not token.is_symbol("("):
         reader.take()
@@ -76,7 +78,7 @@ def _read_expression(reader: TokenReader, table: str, token: Token) -> str:
             reader.take()
     reader.inside_parentheses()
     with within(reader, start):
-        return check_expression(reader.slice(start, reader.previous_end()), table, None, "index expressions")
+        return check_expression(reader.slice(start, reader.previous_end()), table, None, place)
 
 
 def _read_direction(reader: TokenReader) -> tuple[bool, bool]:

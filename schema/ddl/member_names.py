@@ -12,6 +12,8 @@ from exdbsql.schema.model.table_rules import with_constraint_names
 def with_member_names(statement: ddl.DdlStatement) -> ddl.DdlStatement:
     """The statement with stored names throughout."""
     match statement:
+        case ddl.CreatePartition(table):
+            return replace(statement, actions=tuple(_action(table.name, action) for action in statement.actions))
         case ddl.CreateTable(table):
             sequences = tuple((column, _placed(table.name, options)) for column, options in statement.sequences)
             exclusions = tuple(_placed(table.name, index) for index in statement.exclusions)

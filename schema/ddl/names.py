@@ -12,7 +12,7 @@ def read_relation_name(reader: TokenReader) -> str:
 
 
 def read_table_name(reader: TokenReader) -> str:
-    """Consume ``name``, ``name *``, ``ONLY name`` or ``ONLY (name)``. Without inheritance, they mean the same."""
+    """Consume ``name``, ``name *``, ``ONLY name`` or ``ONLY (name)``."""
     only = reader.accept("only")
     in_parentheses = only and reader.accept_symbol("(")
     name = read_relation_name(reader)

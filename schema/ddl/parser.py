@@ -44,6 +44,7 @@ from exdbsql.schema.model.ddl_statements import (
     AlterIndex,
     AlterSequence,
     AlterView,
+    AttachIndex,
     CreateSequence,
     DdlStatement,
     DropDomain,
@@ -177,6 +178,8 @@ def _read_rename(reader: TokenReader) -> DdlStatement:
     if_exists = read_if_exists(reader)
     name = read_relation_name(reader)
     what = f"ALTER {kind.value.upper()}"
+    if kind.is_word("index") and reader.accept("attach", "partition"):
+        return AttachIndex(name, read_relation_name(reader))
     has_list = (second := reader.peek(1)) is not None and second.is_symbol("(")
     if kind.is_word("view") and has_list and (verb := reader.accept_one_of("set", "reset")):
         options = {option: on and verb.is_word("set") for option, on in read_view_options(reader).items()}

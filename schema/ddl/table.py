@@ -1,6 +1,6 @@
 """Parses CREATE TABLE. :mod:`exdbsql.schema.ddl.constraints` parses its constraints.
 
-Partitioned tables, typed tables and inheritance raise an error that names the feature.
+Typed tables and inheritance raise an error that names the feature.
 """
 
 from dataclasses import replace
@@ -9,15 +9,22 @@ from typing import Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.stored_names import is_temporary_name, temporary_name
 from exdbsql.schema.base.tokens import Token, TokenKind
-from exdbsql.schema.ddl.constraints import TableDraft, read_column_constraint, read_table_constraint, within
+from exdbsql.schema.ddl.constraints import (
+    TableDraft,
+    read_column_constraint,
+    read_table_constraint,
+    skip_expression,
+    within,
+)
 from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.names import read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.partitions import read_bound, read_partition_key, require_same_persistence
 from exdbsql.schema.ddl.storage import accept_table_parameters, accept_tablespace
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.conflict_policy import NO_POLICY
-from exdbsql.schema.model.ddl_actions import StorageSetting
-from exdbsql.schema.model.ddl_statements import CreateTable, CreateTableLike, LikeClause
-from exdbsql.schema.model.expressions import check_expression, generated_expression
+from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetDefault, SetNotNull, StorageSetting
+from exdbsql.schema.model.ddl_statements import CreatePartition, CreateTable, CreateTableLike, LikeClause
+from exdbsql.schema.model.expressions import check_expression, default_expression, generated_expression
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Check, Column, OnCommit, Table, TableKind
 from exdbsql.schema.model.table_rules import (
@@ -26,7 +33,7 @@ from exdbsql.schema.model.table_rules import (
     require_order,
 )
 from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.sql_types import BIGINT, INTEGER, SMALLINT, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, INTEGER, SMALLINT, TEXT, SqlType
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import read_declared_type
 
@@ -44,7 +51,6 @@ _LIKE_OPTIONS: Final = (
 )  # fmt: skip
 _REFUSED_TABLE_OPTIONS: Final = {
     "inherits": "INHERITS",
-    "partition": "PARTITION BY",
     "on": "ON COMMIT",
     "using": "a table access method other than heap",
     "as": "CREATE TABLE AS",
@@ -72,8 +78,13 @@ def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
     is_temporary |= is_temporary_name(name)
     draft = TableDraft(temporary_name(name) if is_temporary else name)
     head = reader.text[create.start : reader.offset]
-    elements, clauses = _read_elements(reader, draft)
+    partition = _read_partition_of(reader, draft.name)
+    elements, clauses = ([], []) if partition else _read_elements(reader, draft)
     tail_start = reader.previous_end()
+    key = read_partition_key(reader, draft.name)
+    if key is not None and draft.no_inherit:
+        message = f'cannot add NO INHERIT constraint to partitioned table "{draft.name}"'
+        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
     parameters = accept_storage(reader)
     on_commit = None
     if is_temporary:
@@ -83,9 +94,13 @@ def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
     else:
         kind, parameters = _read_options(reader, kind, parameters)
     table = Table(0, draft.name, TableKind.REPLICATED, ()) if clauses else _finish(reader, draft, kind)
-    table = replace(table, storage=parameters.storage or "auto", on_conflict=parameters.on_conflict or NO_POLICY)
+    table = replace(
+        table, storage=parameters.storage or "auto", on_conflict=parameters.on_conflict or NO_POLICY, partition_key=key
+    )
     if on_commit is not None:
         table = replace(table, kind=TableKind.LOCAL, on_commit=on_commit)
+    if partition is not None:
+        return replace(partition, table=table, if_not_exists=if_not_exists, declares_kind=kind is not None)
     if clauses:
         for _, begin, end in (*draft.checks, *draft.generated):
             reader.slice(begin, end)  # Their names are resolved now, although their columns are not known yet.
@@ -152,7 +167,7 @@ def _read_elements(reader: TokenReader, draft: TableDraft) -> tuple[list[str], l
     """Consume the list in parentheses. Return the texts of its columns and constraints, and its LIKE clauses."""
     if reader.next_is("as"):
         raise reader.not_supported("CREATE TABLE AS")
-    if reader.next_is("partition") or reader.next_is("of"):
+    if reader.next_is("of"):
         raise reader.not_supported("CREATE TABLE ... " + reader.take().value.upper())
     reader.expect_symbol("(")
     closing = reader.peek()
@@ -175,6 +190,59 @@ def _read_elements(reader: TokenReader, draft: TableDraft) -> tuple[list[str], l
             break
     reader.expect_symbol(")")
     return elements, clauses
+
+
+def _read_partition_of(reader: TokenReader, name: str) -> CreatePartition | None:
+    """Consume PARTITION OF up to the end of the bound, if it comes next."""
+    if not reader.accept("partition", "of"):
+        return None
+    parent, draft = read_relation_name(reader), TableDraft(name)
+    require_same_persistence(parent, name, "create")
+    actions: list[AlterAction] = []
+    if reader.accept_symbol("("):
+        actions += _read_partition_element(reader, draft)
+        while reader.accept_symbol(","):
+            actions += _read_partition_element(reader, draft)
+        reader.expect_symbol(")")
+    actions += constraints_of(reader, draft)
+    table = Table(0, name, TableKind.REPLICATED, ())
+    return CreatePartition(table, parent=parent, bound=read_bound(reader), actions=tuple(actions), declares_kind=False)
+
+
+def _read_partition_element(reader: TokenReader, draft: TableDraft) -> list[AlterAction]:
+    """Consume a constraint or the options of a column. Return the actions for what the draft does not collect."""
+    if next_is_exclusion(reader):
+        return [AddConstraint(read_exclusion(reader, draft))]
+    if read_table_constraint(reader, draft):
+        return []
+    name = reader.name("a column name")
+    require_new_column(name, [column.name for column in draft.columns])
+    reader.accept("with", "options")
+    draft.columns.append(Column(name, TEXT))  # The parent has the type.
+    actions: list[AlterAction] = [StorageSetting(column=name)]
+    seen: set[str] = set()
+    while True:
+        if "default" not in seen and reader.accept("default"):
+            seen.add("default")
+            start, end = skip_expression(reader)
+            with within(reader, start):
+                actions.append(SetDefault(name, default_expression(reader.slice(start, end), None)))
+        elif not read_column_constraint(reader, draft, seen):
+            break
+    if draft.generated or draft.sequences or draft.columns[-1].default:
+        raise reader.not_supported("a generated column, an identity or a named default in PARTITION OF")
+    return [*actions, SetNotNull(name, not_null=True)] if draft.columns[-1].not_null else actions
+
+
+def constraints_of(reader: TokenReader, draft: TableDraft) -> tuple[AddConstraint, ...]:
+    """What the draft holds, the columns of its expressions not yet checked."""
+    found = [AddConstraint(draft.primary_key, primary=True)] if draft.primary_key else []
+    found += [AddConstraint(key, primary=key.is_primary) for key in draft.uniques]
+    for name, start, end in draft.checks:
+        with within(reader, start):
+            check = Check(name, check_expression(reader.slice(start, end), draft.name, None))
+        found.append(AddConstraint(check, no_inherit=draft.no_inherit))
+    return (*found, *map(AddConstraint, draft.foreign_keys))
 
 
 def _read_like_options(reader: TokenReader) -> frozenset[str]:

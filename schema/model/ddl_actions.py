@@ -1,9 +1,10 @@
 """The parsed actions of ALTER TABLE. An unnamed constraint has the name "". CHECK expressions are not yet validated."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TypeAlias
 
 from exdbsql.schema.model.conflict_policy import ConflictPolicy
+from exdbsql.schema.model.partitions import Bound
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Check, Column, ForeignKey, Identity, IndexDef, StorageOption, UniqueKey
 from exdbsql.schema.model.triggers import Firing
@@ -18,6 +19,7 @@ class AddConstraint:
     constraint: UniqueKey | Check | ForeignKey | IndexDef
     primary: bool = False
     include: tuple[str, ...] = ()
+    no_inherit: bool = field(default=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,10 +192,28 @@ class SetRowSecurity:
     is_forced: bool | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class AttachPartition:
+    """``ATTACH PARTITION``, the only action of its statement."""
+
+    name: str
+    bound: Bound
+
+
+@dataclass(frozen=True, slots=True)
+class DetachPartition:
+    """``DETACH PARTITION``, the only action of its statement. `mode` is "concurrently", "finalize" or empty."""
+
+    name: str
+    mode: str = ""
+
+
 AlterAction: TypeAlias = (
     SetRowSecurity
     | SetFiring
     | AddColumn
+    | AttachPartition
+    | DetachPartition
     | DropColumn
     | AddConstraint
     | UseIndex

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, TypeAlias
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.access_actions import AccessAction
 from exdbsql.schema.model.ddl_actions import AlterAction
+from exdbsql.schema.model.partitions import Bound
 from exdbsql.schema.model.policies import Command, PolicyClauses
 from exdbsql.schema.model.routines import Routine, RoutineName
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -24,9 +25,17 @@ from exdbsql.schema.types.sql_types import SqlType
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Statement:
-    """The base of all statements. `role` executes the statement and owns what it creates."""
+    """The base of all statements.
+
+    Attributes:
+        role: executes the statement and owns what it creates.
+        only: the name of the table has ONLY.
+        is_step: it is part of a larger statement, which deals with the other tables of a partition tree.
+    """
 
     role: str = SUPERUSER
+    only: bool = field(default=False, compare=False, repr=False)
+    is_step: bool = field(default=False, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +50,16 @@ class CreateTable(Statement):
     if_not_exists: bool = False
     sequences: tuple[tuple[str, SequenceOptions], ...] = ()
     exclusions: tuple[IndexDef, ...] = field(default=(), kw_only=True)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CreatePartition(CreateTable):
+    """``CREATE TABLE ... PARTITION OF``. `table` has no columns, and `actions` add its own defaults and constraints."""
+
+    parent: str
+    bound: Bound
+    actions: tuple[AlterAction, ...]
+    declares_kind: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -226,6 +245,14 @@ class AlterIndex(Statement):
     new_name: str
     if_exists: bool = False
     options: tuple[tuple[str, str | None], ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class AttachIndex(Statement):
+    """``ALTER INDEX name ATTACH PARTITION partition``."""
+
+    name: str
+    partition: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -550,6 +577,7 @@ DdlStatement: TypeAlias = (
     | AlterTable
     | CreateIndex
     | AlterIndex
+    | AttachIndex
     | DropIndex
     | CreateType
     | AlterType
@@ -577,8 +605,10 @@ def command_tag(stmt: DdlStatement) -> str:
     """PostgreSQL's command tag: ``CREATE TABLE``, ``ALTER SEQUENCE``, ``COMMENT`` ..."""
     if isinstance(stmt, (NoEffect, AccessChange, SetViewOptions)):
         return stmt.tag
-    if isinstance(stmt, CreateTableLike):
+    if isinstance(stmt, CreateTableLike | CreatePartition):
         return "CREATE TABLE"
+    if isinstance(stmt, AttachIndex):
+        return "ALTER INDEX"
     if isinstance(stmt, SetSchema):
         return f"ALTER {stmt.kind.upper()}"
     if isinstance(stmt, CreateRoutine):

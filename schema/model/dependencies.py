@@ -13,8 +13,8 @@
 | ``(part, *key)`` | an entry of an optional part (:mod:`exdbsql.schema.model.optional_parts`) |
 
 The terms "id", "key name", "constraint name", "parent", "materialized", "operator",
-"indexed calls", "all fields", "partition of" and
-"default of" only serve to find entries.
+"indexed calls", "all fields", "partitioned",
+"partition of" and "default of" only serve to find entries.
 
 `structural_terms` reads the fields of a definition. `textual_terms` parses its SQL text, so a delta carries its result.
 """
@@ -173,6 +173,8 @@ def _table_terms(table: Table) -> Iterator[Term]:
     yield from _type_terms(filter(None, map(user_type, table.columns)))
     if table.query is not None:
         yield ("materialized",)
+    if table.partition_key is not None:
+        yield ("partitioned",)
     if (place := table.partition_of) is not None:
         yield "partition of", place.parent
         yield from [("default of", place.parent)] * place.bound.is_default

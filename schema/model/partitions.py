@@ -4,10 +4,12 @@ A value in a bound is the text output of its key part's type, in ISO style and U
 text of an expression.
 """
 
-from enum import Enum
+from collections.abc import Callable
+from enum import IntEnum
 from typing import Any, Literal, NamedTuple
 
 Strategy = Literal["range", "list", "hash"]
+CopyKind = Literal["index", "foreign key"]
 
 
 class KeyPart(NamedTuple):
@@ -25,8 +27,18 @@ class PartitionKey(NamedTuple):
     strategy: Strategy
     parts: tuple[KeyPart, ...]
 
+    def rewritten(self, expression: Callable[[str], str], column: Callable[[str], str] = str) -> "PartitionKey":
+        """The key with other texts for its expressions, and other names for its columns."""
+        parts = (
+            one._replace(expression=expression(one.expression))
+            if one.expression
+            else one._replace(name=column(one.name))
+            for one in self.parts
+        )
+        return self._replace(parts=tuple(parts))
 
-class Unbounded(Enum):
+
+class Unbounded(IntEnum):
     """An open end of a range. The value is its order relative to all finite values."""
 
     MINVALUE = -1
@@ -62,7 +74,7 @@ class Copy(NamedTuple):
     the name of the original.
     """
 
-    kind: Literal["index", "foreign key"]
+    kind: CopyKind
     name: str
     original: str
 

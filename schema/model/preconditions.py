@@ -5,6 +5,7 @@
 3. Whatever the delta drops or changes has no new or changed dependent.
 4. No routine or type changes beside a new index that calls a routine, because a body may use any of them.
 5. The roles that ran the statements have lost no right to the objects.
+6. The tables of a partition tree that it relies on have the same definitions, indexes, triggers and partitions.
 
 Facts are compared by value, through digests. Nodes therefore need no history, and a change that was undone is no conflict.
 """
@@ -24,6 +25,8 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_from_wire, key_to_wire, value_to_wire
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
+from exdbsql.schema.model.partition_changes import relied_on_tables
+from exdbsql.schema.model.partition_tree import partitions_of
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import Table
@@ -40,6 +43,7 @@ _ONLY_FOR_LOOKUPS: Final = frozenset(
         "operator",
         "indexed calls",
         "all fields",
+        "partitioned",
         "partition of",
         "default of",
     )
@@ -66,6 +70,7 @@ _NOUNS: Final = {
     "name": "the object named",
     "columns": "the columns of",
     "key": "a key of table",
+    "tree": "the partition tree of",
     "owner": "the owner of table",
 }
 
@@ -128,6 +133,7 @@ def preconditions_of(
     for part, key, old, new in changes:
         needed.append((part, *key_to_wire(part, key)))
         needed += _needs(after, part, key, old, new)
+        needed += (("tree", name) for name in relied_on_tables(before, after, part, key))
         objects += _guarded_objects(part, key, old, new)
         for term in dict.fromkeys(_provided(before, part, key, old, new)):
             if (state := states(term)) != _state(after, term):
@@ -275,6 +281,8 @@ def _state(dictionary: Dictionary, term: Term) -> tuple[int, Any]:
             return _NOTHING if table is None or data is None else (table.id, data)
         case "type":
             return _entry_state(dictionary, "types", name)
+        case "tree":
+            return _tree_state(dictionary, name)
         case "code":
             parts = [(part, sorted(getattr(dictionary, part).items())) for part in ("routines", "types", "extensions")]
             return 0, [value_to_wire(part, value) for part, entries in parts for _, value in entries]
@@ -293,6 +301,14 @@ def _state(dictionary: Dictionary, term: Term) -> tuple[int, Any]:
         case "members":
             return 0, access.memberships(name) or None
     return _entry_state(dictionary, word, key_from_wire(word, term[1:]))
+
+
+def _tree_state(dictionary: Dictionary, name: str) -> tuple[int, Any]:
+    if (table := dictionary.tables.get(name)) is None:
+        return _NOTHING
+    entries = [("tables", name), ("triggers", name), *(("indexes", one.name) for one in dictionary.indexes_of(name))]
+    bounds = sorted((one.name, one.partition_of.bound) for one in partitions_of(dictionary, table) if one.partition_of)
+    return table.id, [[_entry_state(dictionary, *entry)[1] for entry in entries], bounds]
 
 
 def _named(dictionary: Dictionary, name: str) -> tuple[int, Any]:

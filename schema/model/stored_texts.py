@@ -18,7 +18,7 @@ class StoredText(NamedTuple):
     """An expression, a query or a body in standard form.
 
     Attributes:
-        place: default, generated, check, query, index, domain default, domain check, argument, body, condition or policy.
+        place: default, generated, check, key, query, index, domain default, domain check, argument, body, condition or policy.
         owner: the table, view, index, domain, routine, trigger or policy.
         member: the name of the column or constraint, or the position of the argument.
     """
@@ -78,7 +78,14 @@ def _table(table: Table, new: Callable[..., Any]) -> Table:
         return replace(one, default=default, generated=generated)
 
     checks = tuple(replace(one, expression=new(one.expression, "check", one.name)) for one in table.checks)
-    return replace(table, columns=tuple(map(column, table.columns)), checks=checks, query=new(table.query, "query"))
+    key = table.partition_key and table.partition_key.rewritten(lambda text: new(text, "key"))
+    return replace(
+        table,
+        columns=tuple(map(column, table.columns)),
+        checks=checks,
+        partition_key=key,
+        query=new(table.query, "query"),
+    )
 
 
 def _routines(overloads: tuple[Routine, ...], new: Callable[..., Any]) -> Iterator[Routine]:

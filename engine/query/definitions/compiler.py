@@ -15,6 +15,7 @@ from exdbsql.engine.query.definitions.expression_checks import (
     default_is_volatile,
 )
 from exdbsql.engine.query.definitions.index_functions import index_function, part_types
+from exdbsql.engine.query.definitions.partition_keys import check_partition_key, partition_key_types
 from exdbsql.engine.query.definitions.routine_resolution import (
     BindStatement,
     called_routines,
@@ -64,4 +65,12 @@ def view_resolver(bind: BindStatement) -> ViewResolver:
     """The functions that the dictionary calls. `bind` binds a statement of any kind."""
     queries = column_names, resolved_query, used_columns, adapted_query, followed_query
     routines = partial(called_routines, bind), result_type, is_built_in_function, is_member
-    return ViewResolver(*queries, bind_expression, *routines, partial(qualified_statement, bind), named_routine)
+    return ViewResolver(
+        *queries,
+        bind_expression,
+        *routines,
+        partial(qualified_statement, bind),
+        named_routine,
+        partition_key_types=partition_key_types,
+        check_partition_key=check_partition_key,
+    )

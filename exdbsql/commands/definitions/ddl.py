@@ -7,6 +7,7 @@ from functools import partial
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.definitions.create_table_like import create_table_like
+from exdbsql.commands.definitions.partition_bounds import with_constant_bound
 from exdbsql.commands.definitions.routine_ddl import check_code, with_session_settings
 from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.engine.ddl.table_locks import (
@@ -56,7 +57,7 @@ def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText
         if ddl.tag.startswith("CREATE"):
             session.require_create(temporary=True)
         check_code(session, statement, text)
-        session.perform(partial(_execute_in_block, statement), replicated=False)
+        session.perform(partial(_execute_in_block, with_constant_bound(session, statement)), replicated=False)
         return
     if not isinstance(statement, AccessChange):
         if isinstance(statement, (CreateDatabase, AlterDatabase, DropDatabase)):
@@ -67,6 +68,7 @@ def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText
     is_alone = session.block.autocommitting
     if is_alone and session.settings.get("read_consistency") == "local":
         database.catch_up()  # the statement must see the definitions that other nodes have committed
+    statement = with_constant_bound(session, statement)
     if session.coordination.waits:
         session.lock_tables(*_locks_of(session, statement))
         if is_concurrent(statement):

@@ -161,7 +161,7 @@ UNSUPPORTED = [
     ("create table t (a int default ^b)", "a column reference in a DEFAULT"),
     ("create table t (a int check (a in (^select 1)))", "a subquery in check constraints"),
     ("^create foreign table t (a int)", "CREATE FOREIGN TABLE"),
-    ("create table t (a int) ^partition by range (a)", "PARTITION BY"),
+    ("create table t (a int) partition by range (a ^my_ops)", 'operator class "my_ops" in a partition key'),
     ("create table t (a int) ^inherits (u)", "INHERITS"),
     ("create table t (a int) with (^oids = true)", "WITH OIDS"),
     ("create table ^app.t (a int)", "a schema other than public"),

@@ -1,0 +1,115 @@
+"""Applies ALTER TABLE to a table and to the partitions below it."""
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.base.stored_names import sibling_name
+from exdbsql.schema.changes.action_order import in_steps
+from exdbsql.schema.changes.alter_changes import ordered
+from exdbsql.schema.changes.partitions.alter_rules import check_named, check_on_partition, check_on_partitioned
+from exdbsql.schema.changes.partitions.attachment import attach, detach
+from exdbsql.schema.changes.partitions.copies import copy_new_members, follow_rename
+from exdbsql.schema.changes.partitions.steps import Steps
+from exdbsql.schema.model import ddl_actions as actions
+from exdbsql.schema.model.ddl_actions import AlterAction
+from exdbsql.schema.model.ddl_statements import AlterTable
+from exdbsql.schema.model.partition_members import row_triggers
+from exdbsql.schema.model.partition_tree import copy_of, original_of, parent_of
+from exdbsql.schema.model.table import Table
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def alter_tree(steps: Steps, statement: AlterTable) -> None:
+    """Apply the actions in their order. Each reaches all partitions before the next one starts."""
+    for group in in_steps(ordered(steps.dictionary, statement).actions):
+        before, table = steps.dictionary, steps.table(statement.name)
+        if (parent := parent_of(before, table)) is not None:
+            for action in group:
+                check_on_partition(parent, table, action)
+        match group[0]:
+            case actions.AttachPartition(name, bound):
+                attach(steps, table, name, bound)
+            case actions.DetachPartition() as action:
+                detach(steps, table, action)
+            case actions.RenameTable():
+                steps.run(statement)
+            case actions.RenameConstraint(old, new) if not check_named(table, old):
+                steps.run(statement)
+                is_foreign = any(key.name == old for key in table.foreign_keys)
+                follow_rename(steps, before, table.name, "foreign key" if is_foreign else "index", old, new)
+            case actions.UseIndex(new, old) as action if original_of(table, old):
+                _alter(steps, statement, table.name, group)
+                follow_rename(steps, before, table.name, "index", old, new or old)
+            case _:
+                _alter(steps, statement, table.name, group)
+                if not statement.only:
+                    copy_new_members(steps, before, table.name)
+
+
+@recursive
+def _alter(steps: Steps, statement: AlterTable, name: str, group: Sequence[AlterAction]) -> None:
+    before, old = steps.dictionary, steps.table(name)
+    for action in group if old.partition_key else ():
+        check_on_partitioned(before, old, action, only=statement.only)
+    if isinstance(group[0], actions.DropColumn) and old.has_column(group[0].name):
+        for below in steps.partitions(name):  # They go first, because their defaults may use the column's sequence.
+            _alter(steps, statement, below, group)
+    steps.alter(name, *group, role=statement.role)
+    new = steps.table(name)
+    # The copy of a key or foreign key follows its original even with ONLY.
+    if statement.only and not isinstance(group[0], actions.DropConstraint | actions.AlterConstraint):
+        return
+    for partition in map(steps.table, steps.partitions(name)):
+        inherited = [one for action in group for one in _inherited(before, old, new, partition, action)]
+        for step in in_steps(inherited):
+            _alter(steps, statement, partition.name, step)
+
+
+def _inherited(
+    dictionary: "Dictionary", old: Table, new: Table, partition: Table, action: AlterAction
+) -> Iterator[AlterAction]:
+    """The actions on a partition for one that has turned its parent from `old` into `new`."""
+    match action:
+        case actions.AddColumn() | actions.AddConstraint():
+            yield from _additions(old, new, partition)
+        case actions.RenameColumn() | actions.SetType():
+            yield action
+        case actions.SetDefault() | actions.SetNotNull() | actions.DropExpression():
+            yield action
+        case actions.DropConstraint(name) | actions.ValidateConstraint(name) | actions.AlterConstraint(name):
+            if name in old.constraint_names and (copy := _constraint_copy(old, partition, name)):
+                yield replace(action, name=copy)
+        case actions.RenameConstraint(name, new_name):
+            yield actions.RenameConstraint(sibling_name(partition.name, name), sibling_name(partition.name, new_name))
+        case actions.StorageSetting() if action.storage or action.on_conflict:
+            yield action
+        case actions.SetFiring(includes_keys=True):
+            yield action
+        case actions.SetFiring():
+            names = (one for one in row_triggers(dictionary, old.name) if action.name in (None, one))
+            yield from (replace(action, name=one) for one in names)
+
+
+def _constraint_copy(parent: Table, partition: Table, name: str) -> str | None:
+    if check_named(parent, name):
+        return sibling_name(partition.name, name)
+    return copy_of(partition, name, "foreign key") or copy_of(partition, name)
+
+
+def _additions(old: Table, new: Table, partition: Table) -> Iterator[AlterAction]:
+    """New columns, checks and NOT NULL constraints. A partition's equal check of the same name becomes the copy."""
+    checks = [replace(one, name=sibling_name(partition.name, one.name)) for one in new.checks if one not in old.checks]
+    added = tuple(
+        actions.AddConstraint(one) for one in checks if {one, replace(one, is_valid=True)}.isdisjoint(partition.checks)
+    )
+    if len(new.columns) > len(old.columns):
+        yield actions.AddColumn(new.columns[-1], added)
+        return
+    yield from added
+    for former, column in zip(old.columns, new.columns, strict=True):
+        if column.not_null and not former.not_null:
+            yield actions.SetNotNull(column.name, not_null=True)

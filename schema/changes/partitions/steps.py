@@ -1,0 +1,52 @@
+"""`Steps`, the record of the single-table statements that make up DDL on a partition tree."""
+
+from typing import TYPE_CHECKING
+
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.ddl_actions import AlterAction
+from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement, NoEffect
+from exdbsql.schema.model.partition_tree import partitions_of
+from exdbsql.schema.model.partitions import PartitionOf
+from exdbsql.schema.model.table import Table
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+class Steps:
+    """Applies steps to `dictionary`. `taken` has each step that changed it, with its result. All share one version."""
+
+    def __init__(self, dictionary: "Dictionary") -> None:
+        self.dictionary = dictionary
+        self.taken: list[tuple[DdlStatement, Dictionary]] = []
+        self._version = dictionary.version + 1
+
+    def table(self, name: str) -> Table:
+        """The current definition of a table."""
+        return self.dictionary.table(name)
+
+    def partitions(self, name: str) -> list[str]:
+        """The names of the direct partitions of a table."""
+        return [one.name for one in partitions_of(self.dictionary, self.table(name))]
+
+    def run(self, statement: DdlStatement) -> None:
+        """Apply a statement to the objects that it names, and to no partition of them."""
+        step = replace(statement, is_step=True)
+        self.record(self.dictionary.with_ddl(step), step)
+
+    def alter(self, name: str, *actions: AlterAction, role: str = SUPERUSER) -> None:
+        """Run ALTER TABLE."""
+        self.run(AlterTable(name, actions, role=role))
+
+    def place(self, name: str, place: PartitionOf | None) -> None:
+        """Set `Table.partition_of`."""
+        if (table := self.table(name)).partition_of != place:
+            tables = self.dictionary.tables.set(name, replace(table, partition_of=place))
+            self.record(self.dictionary.changed(tables=tables))
+
+    def record(self, made: "Dictionary", step: DdlStatement | None = None) -> None:
+        """Continue with `made`. A change that converts no rows needs no statement."""
+        if made is not self.dictionary:
+            self.dictionary = replace(made.indexed(), version=self._version)
+            self.taken.append((step or NoEffect("ALTER TABLE"), self.dictionary))

@@ -1,0 +1,132 @@
+"""Parses PARTITION BY, partition bounds, ATTACH PARTITION and DETACH PARTITION."""
+
+from typing import Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import bare_name, is_temporary_name
+from exdbsql.schema.ddl.constraints import skip_expression, within
+from exdbsql.schema.ddl.indexes import read_key_expression
+from exdbsql.schema.ddl.names import read_relation_name
+from exdbsql.schema.ddl.storage import read_collation, read_qualified_name
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.ddl_actions import AttachPartition, DetachPartition
+from exdbsql.schema.model.expressions import check_expression, referenced_columns
+from exdbsql.schema.model.partitions import Bound, KeyPart, PartitionKey, Strategy, Unbounded
+from exdbsql.schema.model.table import PATTERN_CLASSES
+from exdbsql.schema.model.table_rules import MAX_KEY_COLUMNS
+from exdbsql.schema.syntax.nodes import ColumnRef
+from exdbsql.schema.syntax.parse import parse_expression
+from exdbsql.schema.types.token_reader import TokenReader
+
+_STRATEGIES: Final[dict[str, Strategy]] = {"range": "range", "list": "list", "hash": "hash"}
+_MAX_MODULUS: Final = 2**31 - 1
+
+
+def read_partition_key(reader: TokenReader, table: str) -> PartitionKey | None:
+    """Consume PARTITION BY, if it comes next."""
+    if not reader.accept("partition", "by"):
+        return None
+    word = reader.name("RANGE, LIST or HASH").lower()
+    if word not in _STRATEGIES:
+        message = f'unrecognized partitioning strategy "{word}"'
+        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+    reader.expect_symbol("(")
+    parts = [_read_key_part(reader, table)]
+    while reader.accept_symbol(","):
+        parts.append(_read_key_part(reader, table))
+    reader.expect_symbol(")")
+    if len(parts) > MAX_KEY_COLUMNS:
+        message = f"cannot partition using more than {MAX_KEY_COLUMNS} columns"
+        raise ProgrammingError(message, sqlstate=sqlstate.TOO_MANY_COLUMNS)
+    if word == "list" and len(parts) > 1:
+        message = 'cannot use "list" partition strategy with more than one column'
+        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+    return PartitionKey(_STRATEGIES[word], tuple(parts))
+
+
+def _read_key_part(reader: TokenReader, table: str) -> KeyPart:
+    expression = read_key_expression(reader, table, "partition key expressions")
+    name = "" if expression else reader.name("a column")
+    if expression and isinstance(node := parse_expression(expression), ColumnRef):
+        name, expression = node.parts[-1], None
+    collation, token = read_collation(reader), reader.peek()
+    if token is None or token.is_symbol(",", ")"):
+        return KeyPart(name, expression, collation)
+    operator_class = read_qualified_name(reader, "an operator class")
+    if operator_class not in PATTERN_CLASSES:
+        raise reader.not_supported(f'operator class "{operator_class}" in a partition key', at=token)
+    return KeyPart(name, expression, collation, operator_class)
+
+
+def read_bound(reader: TokenReader) -> Bound:
+    """Consume ``FOR VALUES ...`` or ``DEFAULT``. The values are canonical expressions."""
+    if reader.accept("default"):
+        return Bound("default")
+    reader.expect("for", "values")
+    if reader.accept("in"):
+        return Bound("list", values=tuple(map(str, _read_values(reader))))
+    if reader.accept("with"):
+        return _read_hash_bound(reader)
+    reader.expect("from")
+    lower = _read_values(reader, "minvalue", "maxvalue")
+    reader.expect("to")
+    return Bound("range", lower=lower, upper=_read_values(reader, "minvalue", "maxvalue"))
+
+
+def _read_values(reader: TokenReader, *open_ends: str) -> tuple[str | Unbounded, ...]:
+    reader.expect_symbol("(")
+    values: list[str | Unbounded] = []
+    while not values or reader.accept_symbol(","):
+        word = reader.accept_one_of(*open_ends) if open_ends else None
+        values.append(Unbounded[word.value.upper()] if word else _read_value(reader))
+    reader.expect_symbol(")")
+    return tuple(values)
+
+
+def _read_value(reader: TokenReader) -> str:
+    token = reader.peek()
+    start, end = skip_expression(reader)
+    while reader.next_is("collate"):
+        _, end = skip_expression(reader)
+    with within(reader, start):
+        text = check_expression(reader.slice(start, end), "", None, "partition bound")
+    if referenced_columns(text):
+        raise reader.not_supported("a column reference in a partition bound expression", at=token)
+    return text
+
+
+def _read_hash_bound(reader: TokenReader) -> Bound:
+    reader.expect_symbol("(")
+    numbers: dict[str, int] = {}
+    while not numbers or reader.accept_symbol(","):
+        if (word := reader.accept_one_of("modulus", "remainder")) is None:
+            raise reader.syntax_error(expected="MODULUS or REMAINDER")
+        if word.value in numbers:
+            message = f"{word.value} for hash partition provided more than once"
+            raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
+        numbers[word.value] = reader.integer("an integer")
+    if len(numbers) < 2 or not all(0 <= one <= _MAX_MODULUS for one in numbers.values()):
+        raise reader.syntax_error(hint=f"A hash partition needs a MODULUS and a REMAINDER of at most {_MAX_MODULUS}.")
+    reader.expect_symbol(")")
+    return Bound("hash", modulus=numbers["modulus"], remainder=numbers["remainder"])
+
+
+def read_partition_action(reader: TokenReader, parent: str) -> AttachPartition | DetachPartition | None:
+    """Consume ATTACH PARTITION or DETACH PARTITION, if it comes next."""
+    if reader.accept("attach", "partition"):
+        name = read_relation_name(reader)
+        require_same_persistence(parent, name, "attach")
+        return AttachPartition(name, read_bound(reader))
+    if not reader.accept("detach", "partition"):
+        return None
+    name = read_relation_name(reader)
+    mode = reader.accept_one_of("concurrently", "finalize")
+    return DetachPartition(name, mode.value if mode else "")
+
+
+def require_same_persistence(parent: str, partition: str, verb: str) -> None:
+    """Raise 42809 if only one of the tables is temporary."""
+    own, other = ("temporary" if is_temporary_name(one) else "permanent" for one in (partition, parent))
+    if own != other:
+        message = f'cannot {verb} a {own} relation as partition of {other} relation "{bare_name(parent)}"'
+        raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)

@@ -1,0 +1,29 @@
+"""Finds the indexes and triggers that the tables of a partition tree share."""
+
+from typing import TYPE_CHECKING
+
+from exdbsql.schema.model.partition_tree import copy_of, partitions_of
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.triggers import Trigger
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def index_subtree_of(dictionary: "Dictionary", table: Table, name: str) -> list[tuple[Table, str]]:
+    """An index or unique key and its copies at any depth, each after its table, level by level."""
+    found = [(table, name)]
+    for parent, original in found:
+        found += [(one, copy) for one in partitions_of(dictionary, parent) if (copy := copy_of(one, original))]
+    return found
+
+
+def table_of_index(dictionary: "Dictionary", name: str) -> Table | None:
+    """The table that has an index or a unique key of this name, or None."""
+    index = dictionary.indexes.get(name)
+    return dictionary.table_of_key(name) if index is None else dictionary.tables.get(index.table)
+
+
+def row_triggers(dictionary: "Dictionary", table: str) -> dict[str, Trigger]:
+    """The triggers of a table that its partitions copy, by name."""
+    return {one.name: one for one in dictionary.triggers.get(table, ()) if one.for_each_row}
