@@ -19,7 +19,7 @@ from exdbsql.engine.query.codegen.change_steps import assigned_columns
 from exdbsql.engine.query.codegen.disk_reads import scanned_stores
 from exdbsql.engine.query.codegen.function import compile_on_demand, compile_statement, compile_stream
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_binding, compile_read
-from exdbsql.engine.query.functions.reals import with_shortest_reals
+from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InArray, InList, InSubquery
 from exdbsql.engine.query.ir.plan import Join, Limit, OutputColumn, walk
@@ -285,7 +285,7 @@ def _plan_bytes(sql: str, source_length: int, values: int) -> int:
 
 def _stream(bound: BoundStatement, database: Catalog) -> Run | None:
     run = compile_stream(bound, database) if may_stream(bound, database.dictionary) else None
-    return run and with_shortest_reals(run, [column.type for column in bound.columns], is_lazy=True)
+    return run and with_output_forms(run, [column.type for column in bound.columns], is_lazy=True)
 
 
 def _is_query_on_disk(bound: BoundStatement, database: Catalog) -> bool:
@@ -323,7 +323,7 @@ def _bounding_stores(bound: BoundStatement, database: Catalog) -> list[TableStor
 
 def _read_fast_path(bound: BoundStatement, *arguments: Any) -> ReadFastPath | None:
     read = None if bound.reads_statement_start else compile_read(bound.query, *arguments)
-    return None if read is None else with_shortest_reals(read, [column.type for column in bound.columns])
+    return None if read is None else with_output_forms(read, [column.type for column in bound.columns])
 
 
 def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], dictionary: Dictionary) -> TableLocks:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.values.object_names import Resolver
 
 if TYPE_CHECKING:
     from exdbsql.backup.source import BackupSource
@@ -206,6 +207,9 @@ class CommandSession(Protocol):
 
     def require_create(self, *, temporary: bool) -> None:
         """Raise 42501 unless the current role may create a relation."""
+
+    def object_names(self) -> Resolver:
+        """The names and OIDs that the session sees now."""
 
     def plan(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Plan a query or a data-modifying statement. `parameters` give the types that the text leaves open."""

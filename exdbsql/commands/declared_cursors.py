@@ -18,11 +18,13 @@ from typing import Final
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.result_rows import FilePages, ResultRows
 from exdbsql.common.result import Answer, Parameters, Shape
+from exdbsql.engine.query.functions.output_forms import with_names_of_oids
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.values.object_names import with_names
 
 ALL: Final = 2**62
 
@@ -257,6 +259,8 @@ def _fetch(session: CommandSession, cursor: OpenCursor, statement: Fetch) -> Ans
         return Shape("MOVE"), None, len(passed), None
     start = result.offset(min(passed[0], passed[-1])) if passed else 0
     rows, cursor.position = result.kept[start : start + len(passed)][:: passed.step], position
+    if cursor.shape.named_types:
+        rows = with_names(session.object_names, with_names_of_oids, rows, cursor.shape.named_types)
     return Shape("FETCH", cursor.shape.columns), rows, len(rows), None
 
 

@@ -222,18 +222,12 @@ def _inferred_casts(session: CommandSession, found: Prepare, arguments: list[str
 
 
 def _parameter_type(reader: TokenReader) -> str:
-    """Consume a column type, a user-defined type or one of the types of the system catalogs."""
+    """Consume the name of a type."""
     if reader.accept("pg_catalog"):
         reader.expect_symbol(".")
-    found = reader.accept_one_of("oid", "name", "regclass", "regtype")
     first = reader.peek()
-    if (
-        found is None
-        and first is not None
-        and first.value not in ("double", "pg_catalog")
-        and not is_built_in(first.value)
-    ):
+    if first is not None and first.value not in ("double", "pg_catalog") and not is_built_in(first.value):
         reader.dotted_name()  # The cast to it resolves the name.
         read_array_suffix(reader)
         return reader.slice(first.start, reader.previous_end())
-    return str(read_type(reader)) if found is None else found.value
+    return str(read_type(reader))

@@ -14,7 +14,7 @@ from typing import Any, Final
 from exdbsql.common.binary_values import INT16, INT32, NULL, binary_codec
 from exdbsql.common.result import Row
 from exdbsql.common.text_columns import around_nulls, text_column
-from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.sql_types import CHAR, SqlType
 
 FieldEncoder = Callable[[Sequence[Any]], Sequence[bytes]]
 """Converts values that are not NULL to fields."""
@@ -41,7 +41,7 @@ def field_encoder(kind: SqlType, encoding: str, *, is_binary: bool) -> FieldEnco
     """The encoder of a column. Raises ProgrammingError if the type lacks a binary format."""
     if not is_binary and kind.is_integer:
         return lambda values: _prefixed((b"%d " * len(values) % tuple(values)).split())
-    if not is_binary or kind.is_text:
+    if not is_binary or (kind.is_text and kind != CHAR):
         return lambda values: _prefixed([text.encode(encoding) for text in text_column(kind, values)])
     name = "" if kind.definition is None or kind.definition.binary else kind.name
     if name in _FIXED_WIDTH:

@@ -9,13 +9,13 @@ from struct import Struct
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from exdbsql.engine.query.functions.identifier_casts import routine_name, routine_oid
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.oids import FIRST_USER_OID, Oids
 from exdbsql.schema.types.binary_numbers import NUMBER_FORMS
 from exdbsql.schema.types.composite_types import Composite
-from exdbsql.schema.types.sql_types import OID, REGPROC, SqlType
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values import object_names
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
 from exdbsql.schema.values.record import Record
@@ -60,6 +60,12 @@ def decode_text(data: bytes, encoding: str) -> str:
     raise DataError(f'invalid byte sequence for encoding "{name}": 0x{byte:02x}', sqlstate="22021")
 
 
+def type_oid(kind: SqlType) -> int:
+    """The OID of a type for the current session."""
+    source = object_names.current.get() if (kind.element or kind).definition is None else None
+    return Oids({}).type(kind) if source is None else source().type_oid(kind)
+
+
 def binary_codec(kind: SqlType, encoding: str = "utf-8") -> Codec:
     """The codec of a type. Its `decode` returns a stored value, or raises DataError."""
     encode, read = _codec(kind, encoding)
@@ -78,18 +84,15 @@ def binary_codec(kind: SqlType, encoding: str = "utf-8") -> Codec:
 
 def _codec(kind: SqlType, encoding: str) -> Codec:
     if kind.element is not None:
-        element, oid = binary_codec(kind.element, encoding), Oids({}).type(kind.element)
+        element, oid = binary_codec(kind.element, encoding), type_oid(kind.element)
         return Codec(partial(_encode_array, element, oid), partial(_decode_array, element, oid))
-    if kind.is_text or kind.is_enum or kind.name == "json" or (kind.definition and kind.definition.layout[0] == "S"):
+    if kind.is_enum or kind.name == "json" or (kind.definition and kind.definition.layout[0] == "S"):
         return Codec(lambda value: str(value).encode(encoding), partial(decode_text, encoding=encoding))
     if isinstance(kind, Composite):
-        fields = [(Oids({}).type(one.declared), binary_codec(one.type, encoding)) for one in kind.members]
+        fields = [(type_oid(one.declared), binary_codec(one.type, encoding)) for one in kind.members]
         return Codec(partial(_encode_composite, fields), partial(_decode_composite, fields))
     if kind.is_record:
         return Codec(partial(_encode_record, encoding), lambda data: kind.parse(""))
-    if kind == REGPROC:
-        number = _codec(OID, encoding)
-        return Codec(lambda name: number.encode(routine_oid(name)), lambda data: routine_name(number.decode(data)))
     if (form := (kind.definition and kind.definition.binary) or NUMBER_FORMS.get(kind.name)) is not None:
         if form.has_text:
             return Codec(partial(form.encode, encoding=encoding), partial(form.decode, encoding=encoding))
@@ -141,7 +144,7 @@ def _encode_array(element: Codec, oid: int, array: Array) -> bytes:
 def _encode_record(encoding: str, record: Record) -> bytes:
     parts = [INT32.pack(len(record))]
     for value, (_, kind) in zip(record.values, record.attributes, strict=True):
-        oid, encode = _field_encoder(kind, encoding)
+        oid, encode = _field_encoder(kind, type_oid(kind), encoding)
         parts += [oid, NULL if value is None else INT32.pack(len(data := encode(value))) + data]
     return b"".join(parts)
 
@@ -172,8 +175,8 @@ def _decode_composite(fields: list[tuple[int, Codec]], data: bytes) -> list[Any]
 
 
 @lru_cache(256)
-def _field_encoder(kind: SqlType, encoding: str) -> tuple[bytes, Callable[[Any], bytes]]:
-    return struct.pack("!I", Oids({}).type(kind)), _codec(kind, encoding).encode
+def _field_encoder(kind: SqlType, oid: int, encoding: str) -> tuple[bytes, Callable[[Any], bytes]]:
+    return struct.pack("!I", oid), _codec(kind, encoding).encode
 
 
 def _decode_array(element: Codec, oid: int, data: bytes) -> Array:

@@ -43,17 +43,23 @@ class Shape:
     Attributes:
         kind: the statement's first word or words, as the command tag shows them.
         columns: the result's columns, or None for a statement that gives no rows.
-        typed_positions: the positions of the columns that have values of the class `TypedValue`, or arrays of them.
+        named_types: the types of all columns if one contains a type such as regclass, and else none.
+        typed_positions: the positions of the columns that hold a `NamedOid`, a `TypedValue` or an array of the latter.
     """
 
-    __slots__ = ("columns", "description", "kind", "typed_positions")
+    __slots__ = ("columns", "description", "kind", "named_types", "typed_positions")
 
     def __init__(self, kind: str, columns: tuple[ColumnInfo, ...] | None = None) -> None:
         self.kind = kind
         self.columns = columns
         self.description = None if columns is None else [column.description for column in columns]
+        types = [column.sql_type for column in columns or ()]
+        self.named_types = types if any(t and t.names_objects for t in types) else []
         self.typed_positions = tuple(
-            at for at, column in enumerate(columns or ()) if TYPES.in_folder(column.type_name.removesuffix("[]"))
+            at
+            for at, column in enumerate(columns or ())
+            if TYPES.in_folder(column.type_name.removesuffix("[]"))
+            or (column.sql_type and column.sql_type.is_oid_alias)
         )
 
     def tag(self, count: int) -> str:

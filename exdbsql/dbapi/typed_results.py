@@ -5,6 +5,7 @@ from typing import Any
 
 from exdbsql.common.result import Answer, Row
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.object_names import NamedOid
 from exdbsql.schema.values.typed_value import TypedValue
 
 ValueLoader = Callable[[TypedValue], Any]
@@ -22,6 +23,8 @@ def loaded(answer: Answer, load: ValueLoader) -> Answer:
     def convert(value: Any) -> Any:
         if isinstance(value, TypedValue):
             return load(value)
+        if type(value) is NamedOid:
+            return str(value)
         return list(map(convert, value)) if type(value) is Array else value
 
     def convert_row(row: Row) -> Row:

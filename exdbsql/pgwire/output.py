@@ -8,6 +8,7 @@ from exdbsql.pgwire import backend
 from exdbsql.pgwire.results import RowFormat
 from exdbsql.pgwire.settings import reported
 from exdbsql.schema.base.encodings import python_encoding
+from exdbsql.schema.values.object_names import with_names
 from exdbsql.session.session import Session
 
 BUFFERED_BYTES: Final = 8192
@@ -23,7 +24,8 @@ class RowFormats(dict[tuple[Shape, bytes], RowFormat]):
         self._session, self._encoding, self._style = session, encoding, session.date_style
 
     def __missing__(self, key: tuple[Shape, bytes]) -> RowFormat:
-        made = RowFormat(key[0].columns or (), key[1], self._encoding, self._style, self._session.check_room)
+        arguments = key[0].columns or (), key[1], self._encoding, self._style, self._session.check_room
+        made = with_names(self._session.plans.object_names, RowFormat, *arguments)
         remember(self, key, made)
         return made
 

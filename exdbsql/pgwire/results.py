@@ -6,17 +6,17 @@ from struct import Struct
 from typing import Any, Final
 
 from exdbsql.common.binary_rows import encode_rows, field_encoder
-from exdbsql.common.binary_values import INT16, INT32, NULL, binary_codec
+from exdbsql.common.binary_values import INT16, INT32, NULL, binary_codec, type_oid
 from exdbsql.common.result import ColumnInfo, Row
 from exdbsql.engine.query.catalog.oids import type_modifier
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.frontend import binary_flags
 from exdbsql.pgwire.row_batches import MANY_ROWS, Writer, row_writer
-from exdbsql.schema.model.oids import Oids
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.value_size import rows_fit
+from exdbsql.schema.values import object_names
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle
 
 CHUNK_BYTES: Final = 256 * 1024
@@ -59,13 +59,16 @@ class RowFormat:
         self._kinds: list[SqlType] = []
         self._encoders: list[Callable[[Any], bytes]] = []
         self._text_types: list[SqlType | None] = []
+        self._names: object_names.ResolverSource = None
         fields = [INT16.pack(len(columns))]
         for column, is_binary in zip(columns, binary_flags(formats, len(columns), "columns"), strict=True):
             kind = column.sql_type or SqlType(column.type_name)
-            oid = kind.oid if isinstance(kind, CatalogType) else Oids({}).type(kind)
+            oid = type_oid(kind)
             fields.append(backend.string(column.name, encoding))
             fields.append(_FIELD.pack(*(column.origin or (0, 0)), oid, _width(kind), type_modifier(kind), is_binary))
             self._encoders.append(binary_codec(kind, encoding).encode if is_binary else _text_encoder(kind, encoding))
+            if is_binary and (kind.is_oid_alias or kind.is_record or kind.is_array):
+                self._names = object_names.current.get()
             self._kinds.append(kind)
             self._text_types.append(None if is_binary else kind)
         self.description = backend.message(b"T", b"".join(fields))
@@ -73,6 +76,8 @@ class RowFormat:
         self._written = 0
 
     def _in_style(self, write: Writer) -> Writer:
+        if self._names is not None:
+            write = partial(object_names.with_names, self._names, write)
         return write if self._style is DEFAULT else partial(self._style.run, write)
 
     def _check_size(self, size: int) -> None:

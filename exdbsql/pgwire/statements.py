@@ -34,8 +34,9 @@ from exdbsql.schema.ddl.parser import is_ddl
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
 from exdbsql.schema.model.row_types import row_type
 from exdbsql.schema.types.registry import TYPES
-from exdbsql.schema.types.sql_types import REAL, TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import CHAR, REAL, TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
+from exdbsql.schema.values.object_names import with_names
 from exdbsql.session.session import Session
 
 Decoder = Callable[[bytes], Any]
@@ -152,6 +153,7 @@ class ParsedStatement(Statement):
             self.locate(error)
             raise
         self._first_plan, self._cache = self.plan, ref(session.plans.statements)
+        self._object_names = session.plans.object_names
         self._used = len(inferred)
         inferred += [TEXT] * (len(oids) - len(inferred))
         self._types = [declared.get(n, kind) for n, kind in enumerate(inferred)]
@@ -179,7 +181,7 @@ class ParsedStatement(Statement):
             self.plan = PlanOutline(plan)
         else:
             return []
-        return [(slot.type or TEXT).unconstrained for slot in plan.statement.slots]
+        return [(slot.read_as or slot.type or TEXT).unconstrained for slot in plan.statement.slots]
 
     def is_current(self, session: Session) -> bool:
         """Whether parsing the same text again would give the same statement."""
@@ -209,7 +211,7 @@ class ParsedStatement(Statement):
         A client repeats the bytes before and after the values, so they are only examined when they change.
         """
         if encoding != self._encoding or not data.startswith(self._header):
-            self._choose_decoders(data, encoding)
+            with_names(self._object_names, self._choose_decoders, data, encoding)
         at = len(self._header)
         values: list[Any] = []
         try:
@@ -263,9 +265,6 @@ def from_sql(session: Session, prepared: Prepare) -> ParsedStatement:
 
 @lru_cache(256)
 def _built_in_type(oid: int) -> SqlType | None:
-    """Catalog types that columns cannot have map to their nearest equivalents."""
-    if oid == 18:
-        return TEXT
     definition = TYPES.by_oid(oid)
     if definition is None or definition.conversions is None:
         return None
@@ -286,9 +285,10 @@ def _declared_type(oid: int, session: Session) -> SqlType:
 
 def _decoder(kind: SqlType, is_binary: bool, encoding: str) -> Decoder:
     element, parse = kind.element or kind, kind.parse
-    # A float would make its parameter double precision, and the labels of an enum may change after Parse.
-    stays_text = element == REAL or element.is_enum
-    if kind.is_text or kind.is_enum or (stays_text and not is_binary):
+    # A float would make its parameter double precision, and the labels of an enum or the names
+    # of objects may change after Parse.
+    stays_text = element == REAL or element.is_enum or kind.names_objects
+    if (kind.is_text and kind != CHAR) or kind.is_enum or (stays_text and not is_binary):
         return lambda data: decode_text(data, encoding)
     if not is_binary and kind.is_integer:
         safe = 4 if kind.name == "smallint" else 9  # digits that are always in range

@@ -16,6 +16,8 @@ from exdbsql.commands.syntax.control import AccessText, Control, Truncate
 from exdbsql.commands.syntax.resolution import WITH_NAMES, resolved_statement
 from exdbsql.engine.ddl.rebase import follow
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.query.binder.system.system_relations import new_source
+from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.engine.txn.catalogs import SessionCatalog
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import long_names
@@ -75,6 +77,15 @@ class SessionPlans:
         self.authorization = Authorization(self._engine, settings, block)
         settings.identity_changed = self._follow_identity
         guard.redact = self.redact
+        self._object_names: ObjectNames | None = None
+        guard.use_object_names(self.object_names)
+
+    def object_names(self) -> ObjectNames:
+        """The names and OIDs that the session sees now."""
+        known, dictionary = self._object_names, self.catalog.dictionary
+        if known is None or known.names.dictionary is not dictionary or known.names.path != self.path:
+            known = self._object_names = ObjectNames(new_source(Names(dictionary, self.path)))
+        return known
 
     def mark_provisional(self) -> None:
         """Note that the login used the initial password before the node had the cluster's roles."""

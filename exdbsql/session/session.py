@@ -37,6 +37,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
+from exdbsql.schema.values.object_names import Resolver
 from exdbsql.session.databases import CLOSE_WAIT_S, check_database_statement, chosen_database, require_unused
 from exdbsql.session.forecast import Forecast
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
@@ -196,6 +197,10 @@ class Session:
     def names(self) -> Names:
         """The definitions under the session's search path."""
         return Names(self.dictionary, self.path)
+
+    def object_names(self) -> Resolver:
+        """The names and OIDs that the session sees now."""
+        return self.plans.object_names()
 
     @property
     def dictionary(self) -> Dictionary:

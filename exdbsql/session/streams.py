@@ -20,7 +20,7 @@ from weakref import WeakSet
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.result_rows import OnDemand
 from exdbsql.common.result import Row
-from exdbsql.engine.query.functions.reals import with_shortest_reals
+from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.query.variants import Run
 from exdbsql.engine.txn.detached_reads import SnapshotPin, reader_of
@@ -142,7 +142,7 @@ class Streams:
         """Return the first `demand` rows of a query with effects and its `OnDemand`, or else the result of `whole`."""
         if (run := planned.on_demand(transaction, fetches_now=bool(self.demand))) is None:
             return whole(transaction, values)
-        run = with_shortest_reals(run, [column.type for column in planned.statement.columns or ()], is_lazy=True)
+        run = with_output_forms(run, [column.type for column in planned.statement.columns or ()], is_lazy=True)
         query = OpenQuery(transaction, run, values, planned.tables)
         return query.fetch(self.demand) if self.demand else [], OnDemand(query, self.fetch)
 

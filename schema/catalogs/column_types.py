@@ -3,16 +3,13 @@
 from functools import cache
 from typing import Final
 
-from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, OIDVECTOR, CatalogType
+from exdbsql.schema.types.catalog_types import INT2VECTOR, OIDVECTOR, CatalogType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import INTEGER, TEXT, TIMESTAMPTZ, SqlType, array_of
 
 _REPRESENTED: Final = {
-    "char": CHAR,
-    "char[]": array_of(TEXT),
     "int2vector": INT2VECTOR,
     "oidvector": OIDVECTOR,
-    "regtype": TEXT,
     **dict.fromkeys(("sql_identifier", "character_data", "yes_or_no"), TEXT),
     "cardinal_number": INTEGER,
     "time_stamp": TIMESTAMPTZ,

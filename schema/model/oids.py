@@ -14,6 +14,7 @@ from exdbsql.schema.catalogs.declarations import (
 )
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
@@ -96,6 +97,8 @@ class Oids:
 
     def type(self, t: SqlType) -> int:
         """The OID of any type."""
+        if isinstance(t, CatalogType):
+            return t.oid
         element = t.element or t
         if isinstance(element, Composite) and element.source != "type":
             return self.row_types(relation_of(element.name))[t.is_array]

@@ -14,7 +14,9 @@ from exdbsql.schema.model.search_path import STORED_PATH, Names, shown_operator,
 from exdbsql.schema.model.stored_calls import Call, calls_in, trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all, walk
+from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.type_names import is_built_in, names_folder_type
+from exdbsql.schema.values.object_names import is_oid_text
 
 _IDENTIFIERS: Final = (TokenKind.WORD, TokenKind.QUOTED_NAME)
 _SEQUENCE_FUNCTIONS: Final = ("nextval", "currval", "setval")
@@ -30,9 +32,7 @@ _RELATION_FUNCTIONS: Final = frozenset(
 )
 """The other functions whose first parameter is a regclass."""
 _CONSTANT_KINDS: Final = {"regclass": "string", "regtype": "type", "regproc": "routine", "regprocedure": "routine"}
-_SYSTEM_TYPES: Final = frozenset(
-    [*_CONSTANT_KINDS, "regnamespace", "regrole", "oid", "name", "jsonpath", "int2vector", "oidvector"]
-)
+_SYSTEM_TYPES: Final = frozenset([*OID_ALIASES, "oid", "name", "jsonpath", "int2vector", "oidvector"])
 """In a cast, these hide a type or a table of their name."""
 
 
@@ -150,11 +150,6 @@ def _constant_reference(text: str, constant: nodes.String, kind: str) -> Iterato
         parts = tuple(token.value for token in name)
         if kind == "routine" or _may_be_user_type(parts):
             yield Reference(kind, parts, start, end, value[name[-1].end :])
-
-
-def is_oid_text(text: str) -> bool:
-    """Whether the input of a type such as regclass is an OID, and not a name."""
-    return text == "-" or (text.isascii() and text.isdigit() and len(text) <= 10)
 
 
 def implied_casts(text: str) -> Iterator[int]:

@@ -6,7 +6,7 @@ from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.base.tokens import TokenKind, tokenize
-from exdbsql.schema.types.pseudo_types import OBJECT_IDENTIFIERS
+from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.type_names import is_built_in, unreserved_folder
 
 SIMPLE_RANGES: Final = ("anyrange", "anymultirange")
@@ -15,7 +15,7 @@ SIMPLE_POLYMORPHIC: Final = ("anyelement", "anyarray", "anynonarray", "anyenum",
 COMPATIBLE_POLYMORPHIC: Final = ("anycompatible", "anycompatiblearray", "anycompatiblenonarray", *COMPATIBLE_RANGES)
 POLYMORPHIC: Final = SIMPLE_POLYMORPHIC + COMPATIBLE_POLYMORPHIC
 PSEUDO_TYPES: Final = (*POLYMORPHIC, "void", "record", "trigger", "any", "cstring", "internal", "event_trigger")
-UNRESERVED_TYPES: Final = (*PSEUDO_TYPES, "refcursor", *OBJECT_IDENTIFIERS)
+UNRESERVED_TYPES: Final = (*PSEUDO_TYPES, "refcursor", *OID_ALIASES)
 """The built-in types whose names a user-defined type may have too."""
 
 

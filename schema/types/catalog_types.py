@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.types.sql_types import INTEGER, OID, SMALLINT, TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import INTEGER, OID, SMALLINT, SqlType, array_of
 
 
 class CatalogType(SqlType):
@@ -30,7 +30,6 @@ def is_vector(t: SqlType | None) -> bool:
     return isinstance(t, CatalogType) and t.is_array and t.alias not in ("record", "anyarray")
 
 
-CHAR: Final = CatalogType('"char"', 18, TEXT)
 INT2VECTOR: Final = CatalogType("int2vector", 22, array_of(SMALLINT))
 OIDVECTOR: Final = CatalogType("oidvector", 30, array_of(OID))
 INT2_FROM_ZERO: Final = CatalogType("smallint[]", 1005, array_of(SMALLINT))

@@ -6,12 +6,28 @@ from typing import Any, Final
 from exdbsql.schema.base.identifiers import truncate_name
 from exdbsql.schema.types.number_types import integer_conversions
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
-from exdbsql.schema.types.text_types import text_conversions, value_to_text
+from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.conversion import Conversions, out_of_range
+from exdbsql.schema.values.object_names import oid_text, read_oid
+from exdbsql.schema.values.single_bytes import char_to_integer, integer_to_char, text_to_char
 
 NAME_BYTES: Final = 63
 OID_RANGE: Final = (0, 2**32 - 1)
 _UINT32: Final = Struct("!I")
+_INT8: Final = Struct("b")
+_OID_FORM: Final = BinaryForm(_UINT32.pack, lambda data: _UINT32.unpack(data)[0])
+OID_ALIASES: Final = {
+    "regproc": (24, 1008),
+    "regprocedure": (2202, 2207),
+    "regoper": (2203, 2208),
+    "regoperator": (2204, 2209),
+    "regclass": (2205, 2210),
+    "regtype": (2206, 2211),
+    "regnamespace": (4089, 4090),
+    "regrole": (4096, 4097),
+    "regcollation": (4191, 4192),
+}
+"""The types whose values are OIDs that print as names, each with its own OID and that of its array type."""
 
 
 def _name(t: Modifiers) -> Conversions:
@@ -24,7 +40,7 @@ def _name(t: Modifiers) -> Conversions:
     return Conversions(str, guard, coerce, truncate_name, str)
 
 
-def _oid(t: Modifiers) -> Conversions:
+def _oid(t: Modifiers | None) -> Conversions:
     """An OID is unsigned. A negative 32-bit integer stands for the OID with the same bits."""
     bigint, highest = integer_conversions("bigint"), OID_RANGE[1]
 
@@ -37,19 +53,34 @@ def _oid(t: Modifiers) -> Conversions:
     return Conversions(int, f"type({{v}}) is int and 0 <= {{v}} <= {highest}", coerce, coerce, str)
 
 
+def _alias(name: str) -> TypeDefinition:
+    """Its base is text, because programs pass these values to string functions, and the driver returns their names."""
+    number = _oid(None)
+
+    def coerce(value: Any) -> Any:
+        return read_oid(name, value) if isinstance(value, str) else number.coerce(value)
+
+    made = Conversions(int, number.guard, coerce, lambda text: read_oid(name, text), lambda oid: oid_text(name, oid))
+    binary = _OID_FORM._replace(encode=lambda value: _UINT32.pack(read_oid(name, value)))
+    return TypeDefinition(name, name, *OID_ALIASES[name], 4, "Nip", lambda _: made, base="text", binary=binary)
+
+
+def _char(t: Modifiers) -> Conversions:
+    def coerce(value: Any) -> str | None:
+        return None if value is None else text_to_char(value_to_text(value))
+
+    return Conversions(str, "type({v}) is str and len({v}) == 1 and 0 < ord({v}) < 128", coerce, text_to_char, str)
+
+
+_CHAR_FORM: Final = BinaryForm(
+    lambda value: _INT8.pack(char_to_integer(value)), lambda data: integer_to_char(*_INT8.unpack(data))
+)
 _T: Final = TypeDefinition
 TYPES: Final = (
     _T("name", "name", 19, 1003, 64, "Scp", _name, ("name",), base="text", collation_oid=950, element_oid=18),
-    _T("oid", "oid", 26, 1028, 4, "Nip", _oid, ("oid",), base="bigint", is_preferred=True,
-       binary=BinaryForm(_UINT32.pack, lambda data: _UINT32.unpack(data)[0])),
-    # The value of a regproc is the name of a built-in function.
-    _T("regproc", "regproc", 24, 1008, 4, "Nip", lambda _: text_conversions(), base="text"),
-    _T('"char"', "char", 18, 1002, 1, "Zcp"),
+    _T("oid", "oid", 26, 1028, 4, "Nip", _oid, ("oid",), base="bigint", is_preferred=True, binary=_OID_FORM),
+    _T('"char"', "char", 18, 1002, 1, "Zcp", _char, base="text", binary=_CHAR_FORM),
     _T("int2vector", "int2vector", 22, 1006, -1, "Aip", element_oid=21),
     _T("oidvector", "oidvector", 30, 1013, -1, "Aip", element_oid=26),
-    _T("regprocedure", "regprocedure", 2202, 2207, 4, "Nip"),
-    _T("regclass", "regclass", 2205, 2210, 4, "Nip"),
-    _T("regtype", "regtype", 2206, 2211, 4, "Nip"),
-    _T("regnamespace", "regnamespace", 4089, 4090, 4, "Nip"),
-    _T("regrole", "regrole", 4096, 4097, 4, "Nip"),
+    *map(_alias, OID_ALIASES),
 )  # fmt: skip

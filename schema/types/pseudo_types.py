@@ -28,8 +28,6 @@ POLYMORPHIC: Final = {
 _PSEUDO_TYPES: Final = POLYMORPHIC | {
     t.name: t for t in (VOID, TRIGGER, EVENT_TRIGGER, RECORD, SqlType("cstring"), SqlType("internal"))
 }
-OBJECT_IDENTIFIERS: Final = ("regclass", "regnamespace", "regproc", "regprocedure", "regrole", "regtype")
-_ONLY_IN_ROUTINES: Final = _PSEUDO_TYPES | {name: SqlType(name) for name in OBJECT_IDENTIFIERS}
 
 
 def is_polymorphic(t: SqlType) -> bool:
@@ -46,7 +44,7 @@ def is_pseudo(t: SqlType) -> bool:
 
 def read_routine_type(reader: TokenReader) -> SqlType:
     """Like `read_declared_type`, but the name may also be that of a pseudo-type. Modifiers are kept."""
-    return read_declared_type(reader, _ONLY_IN_ROUTINES)
+    return read_declared_type(reader, _PSEUDO_TYPES)
 
 
 def parse_routine_type(text: str, types: Mapping[str, SqlType]) -> SqlType:

@@ -32,7 +32,11 @@ def _tid(t: Modifiers) -> Conversions:
             return value
         raise mismatch("tid", value)
 
-    return Conversions(None, None, coerce, parse, lambda value: f"({value // _OFFSETS},{value % _OFFSETS})")
+    def text(value: int | str) -> str:
+        """A field of a record may already have its output form."""
+        return value if isinstance(value, str) else f"({value // _OFFSETS},{value % _OFFSETS})"
+
+    return Conversions(None, None, coerce, parse, text)
 
 
 def _tid_bytes(value: int) -> bytes:

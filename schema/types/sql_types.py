@@ -15,6 +15,8 @@ text, varchar[(n)]    str                            n counts characters; else D
 char(n)               str                            padded with blanks
 name                  str                            cut to 63 bytes
 oid                   int                            32 bits, unsigned
+regclass, regtype ... int                            an OID; see `object_names`
+"char"                str                            the text of one byte
 tid, xid              int                            of the system columns
 bytea                 bytes
 date, time[(p)]       datetime.date, datetime.time   p counts digits of a second
@@ -186,8 +188,20 @@ class SqlType:
 
     @property
     def is_text(self) -> bool:
-        """Whether this is text, character varying, character or name."""
-        return self.name in ("text", "character varying", "character", "name")
+        """Whether this is text, character varying, character, name or "char"."""
+        return self.name in ("text", "character varying", "character", "name", '"char"')
+
+    @property
+    def is_oid_alias(self) -> bool:
+        """Whether this is a type such as regclass."""
+        return self.name in identifier_types.OID_ALIASES and self.definition is not None
+
+    @property
+    def names_objects(self) -> bool:
+        """Whether this is a type such as regclass, or contains one. Its input and output then depend on the session."""
+        if self.attributes is not None:
+            return any(kind.names_objects for _, kind in self.attributes)
+        return self.is_oid_alias if self.element is None else self.element.names_objects
 
     @property
     def is_temporal(self) -> bool:
@@ -326,6 +340,9 @@ JSONB: Final = SqlType("jsonb")
 RECORD: Final = SqlType("record")
 NAME: Final = SqlType("name")
 OID: Final = SqlType("oid")
+CHAR: Final = SqlType('"char"')
+REGCLASS: Final = SqlType("regclass")
+REGTYPE: Final = SqlType("regtype")
 REGPROC: Final = SqlType("regproc")
 TID: Final = SqlType("tid")
 XID: Final = SqlType("xid")

@@ -18,6 +18,7 @@ from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types import sql_types as t
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
+from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.number_types import NUMERIC_MAX_PRECISION, NUMERIC_MAX_SCALE
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType, array_of
@@ -225,6 +226,10 @@ def read_plain_type(reader: TokenReader, token: Token) -> SqlType:
     name = token.value
     if name in TYPES.by_spelling:
         return _registered(reader, token)
+    if name == "_char" or (name == "char" and token.kind is TokenKind.QUOTED_NAME):
+        return t.CHAR if name == "char" else array_of(t.CHAR)
+    if name.startswith("_") and name[1:] in OID_ALIASES:
+        return array_of(_plain(name[1:]))
     if name.startswith("_") and name[1:] in TYPES.by_short_name and (is_built_in(name[1:]) or unreserved_folder(name)):
         element = read_plain_type(reader, token._replace(value=name[1:]))
         return array_of(element)
@@ -238,7 +243,7 @@ def read_plain_type(reader: TokenReader, token: Token) -> SqlType:
         return _interval(reader)
     if name == "double" and reader.accept("precision"):
         return t.DOUBLE
-    if name == "refcursor":  # It is not reserved, so that stored types of this name remain usable.
+    if name == "refcursor" or name in OID_ALIASES:  # Stored types may have these names, so they are not reserved.
         return _plain(name)
     if name == "float":
         return _float(reader)

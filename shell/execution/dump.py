@@ -14,6 +14,8 @@ from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.commands.copy.options import CopyOptions
 from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.dbapi.connection import Connection
+from exdbsql.engine.query.binder.system.catalog_source import BoundSource
+from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.model.dump_script import DumpScript
 from exdbsql.schema.model.table import Table, TableKind
@@ -70,7 +72,8 @@ def _rows(backup: BackupFile, script: DumpScript, spool: FileSpool) -> Iterator[
 def _copy(script: DumpScript, table: Table, batches: Iterable[Iterable[tuple[object, ...]]]) -> Iterator[bytes]:
     positions = [at for at, column in enumerate(table.columns) if column.generated is None]
     names = [table.columns[at].name for at in positions]
-    writer = RowWriter(names, [table.columns[at].type for at in positions], CopyOptions())
+    objects = ObjectNames(BoundSource(script.names))
+    writer = RowWriter(names, [table.columns[at].type for at in positions], CopyOptions(), lambda: objects)
     columns = f" ({quote_names(names)})" if names else ""
     written = 0
     for rows in batches:

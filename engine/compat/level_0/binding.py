@@ -12,7 +12,7 @@ from exdbsql.engine.compat.level_1.binding import Bind, bound_operand
 from exdbsql.engine.compat.level_1.dates import check_time_of_day, truncated
 from exdbsql.engine.query.binder.scalars import conditional, texts
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder, Methods, binding_methods
-from exdbsql.engine.query.functions import conversions, reals, relative_dates
+from exdbsql.engine.query.functions import conversions, output_forms, relative_dates
 from exdbsql.engine.query.functions.catalog_functions import without_session
 from exdbsql.engine.query.functions.signatures import Resolved
 from exdbsql.engine.query.ir.expressions import Call, Expr
@@ -135,7 +135,7 @@ def _comparison_types(current: AnyFunction, left: SqlType, right: SqlType) -> An
     return current(left, right)
 
 
-@LEVEL_0.replaces(conditional.as_left_operand, reals.for_output)
+@LEVEL_0.replaces(conditional.as_left_operand, output_forms.for_output)
 def _unconverted(_: AnyFunction, operand: Expr, *others: Any) -> Expr:
     return operand
 

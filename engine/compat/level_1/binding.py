@@ -14,8 +14,8 @@ from exdbsql.engine.query.binder.queries.group_by import GroupKeys
 from exdbsql.engine.query.binder.queries.with_clause import CommonTables
 from exdbsql.engine.query.binder.scalars import casts, rows, structures, whole_rows
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder, Methods, binding_methods
-from exdbsql.engine.query.binder.system import catalog_functions, system_columns, system_relations
-from exdbsql.engine.query.functions import relative_dates, signatures
+from exdbsql.engine.query.binder.system import catalog_functions, object_identifiers, system_columns, system_relations
+from exdbsql.engine.query.functions import output_forms, relative_dates, signatures
 from exdbsql.engine.query.functions.signatures import Resolved
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, IsDistinct
 from exdbsql.engine.query.ir.plan import Plan, SortKey, rewrite, used_rels
@@ -26,7 +26,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import find_all
-from exdbsql.schema.types.sql_types import BYTEA, INTERVAL, NUMERIC, TIME, SqlType
+from exdbsql.schema.types.sql_types import BYTEA, INTERVAL, NUMERIC, TEXT, TIME, SqlType, array_of
 
 Bind = Callable[[ExpressionBinder, Any], Expr]
 
@@ -234,7 +234,22 @@ def _array_of_common_type(_: AnyFunction, binder: ExpressionBinder, node: syntax
 def _alias_cast(current: AnyFunction, binder: ExpressionBinder, node: syntax.Cast) -> Any:
     """Level 1 takes "char", regproc and regprocedure for text."""
     is_text = catalog_functions.system_type_name(node.type).partition("[")[0] in ('"char"', "regproc", "regprocedure")
-    return None if is_text else current(binder, node)
+    if not is_text:
+        return current(binder, node)
+    target = array_of(TEXT) if node.type.is_array else TEXT
+    if isinstance(node.operand, syntax.Array) and not node.operand.elements:
+        return None
+    return operators.cast(binder.context, node, binder.bind(node.operand), target)
+
+
+@LEVEL_1.replaces(object_identifiers.conversion_volatility)
+def _immutable_names(_: AnyFunction, operand: Expr) -> str:
+    return "immutable"
+
+
+@LEVEL_1.replaces(output_forms.for_output)
+def _with_numeric_oids(current: AnyFunction, operand: Expr) -> Any:
+    return current(operand, False)
 
 
 @LEVEL_1.replaces(rows.between)

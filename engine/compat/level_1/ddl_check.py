@@ -136,6 +136,8 @@ def _skip_to_next_action(_: AnyFunction, reader: TokenReader) -> tuple[int, int]
 
 @LEVEL_1.replaces(type_names.read_plain_type)
 def _read_plain_type(current: AnyFunction, reader: TokenReader, token: Token) -> SqlType:
+    if token.value == "char":  # Level 1 takes "char" for character.
+        token = token._replace(kind=TokenKind.WORD)
     found: SqlType = current(reader, token)
     if found.is_array and token.value.startswith("_") and token.value[1:] in TYPES.by_short_name:
         LEVEL_1.refuse(f"the type name {token.value}")

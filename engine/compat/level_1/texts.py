@@ -5,10 +5,10 @@ from typing import Any
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.engine.query.library import byte_values, text_values
-from exdbsql.engine.query.library.single_bytes import char_to_integer
 from exdbsql.engine.query.runtime.text import character
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import INTEGER
+from exdbsql.schema.values.single_bytes import char_to_integer
 
 
 @LEVEL_1.replaces(byte_values.encode)

@@ -8,6 +8,7 @@ from typing import Final
 
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.system.object_identifiers import with_definition_names
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr, null
@@ -101,7 +102,7 @@ def new_expression(
         and (value.type.element or value.type).name == "record"
     ):
         raise context.error(node, "an index column cannot have the pseudo-type record", INVALID_TABLE_DEFINITION)
-    value = collate_definition(value, table, rel)
+    value = collate_definition(with_definition_names(context, value), table, rel)
     return context, node, padded_definition(context, value, is_key=place == "an index expression")
 
 
@@ -130,7 +131,8 @@ def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
     if column.default is None:
         return null(column.type)
     context, node, value = stored_expression(column.default, dictionary, None, ROW_REL, "DEFAULT", owner=table.name)
-    return with_any_digits(lambda: in_utc(operators.assigned, context, node, value, column.type, column.name))
+    value = with_any_digits(lambda: in_utc(operators.assigned, context, node, value, column.type, column.name))
+    return with_definition_names(context, value)
 
 
 def bound_generated(dictionary: Dictionary, table: Table, position: int, rel: int) -> Expr:

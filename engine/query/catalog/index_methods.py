@@ -29,7 +29,7 @@ class ListedClass(NamedTuple):
 
 
 def _is_ordered(t: TypeDefinition) -> bool:
-    has_own = t.conversions is not None and t.short_name not in ("varchar", "regproc")
+    has_own = t.conversions is not None and t.short_name != "varchar" and not SqlType(t.name).is_oid_alias
     return t.name in ("anyarray", "anyenum") or (has_own and SqlType(t.name).has_order)
 
 

@@ -1,8 +1,7 @@
 """Implements the system information functions that look up objects by name or OID."""
 
-import re
 from collections.abc import Callable, Mapping
-from functools import cached_property, partial
+from functools import partial
 from itertools import chain
 from typing import Any, TypeVar
 
@@ -17,146 +16,34 @@ from exdbsql.engine.query.catalog import (
 )
 from exdbsql.engine.query.catalog.exclusions import exclusion_definition, exclusions
 from exdbsql.engine.query.catalog.object_descriptions import descriptions_in
+from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import array_type_name, quote_name
-from exdbsql.schema.base.stored_names import bare_name, split_name
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import split_name
 from exdbsql.schema.catalogs.declarations import (
-    system_relations,
     system_row_types,
 )
-from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, ProgrammingError
-from exdbsql.schema.model.oids import FIRST_USER_OID
-from exdbsql.schema.model.references import is_oid_text
-from exdbsql.schema.model.search_path import missing_schema, split_identifiers
+from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.table import IndexDef, Table
-from exdbsql.schema.types.registry import TYPES
-from exdbsql.schema.types.type_names import names_folder_type, parse_declared_type, unreserved_folder
 from exdbsql.schema.values.array import Array
 
 _T = TypeVar("_T")
 
 
-class Lookups:
+class Lookups(ObjectNames):
     """The functions for one dictionary and search path. Most methods have the names of their SQL functions."""
 
     def __init__(self, source: CatalogSource) -> None:
-        self._source = source
+        super().__init__(source)
         self._names = source.names
         self._shown: dict[str, Mapping[int, str]] = {}
-
-    def oid(self, kind: str, text: str) -> int:
-        """Read a value of an object identifier type such as regclass."""
-        if is_oid_text(text):
-            return int(text.replace("-", "0"))
-        parts = split_identifiers(text)
-        if kind == "regtype":
-            return self._type_oid(text)
-        if kind in ("regproc", "regprocedure"):
-            return self._routine_oid(text, kind == "regprocedure")
-        if kind == "regrole":
-            return self._source.access.role(parts[-1]).id
-        if kind == "regnamespace":
-            if parts[-1] not in self._source.namespaces:
-                raise missing_schema(parts[-1])
-            return self._source.namespaces[parts[-1]]
-        if not self.relation(oid := self._source.oid_of.relation(self._names.relation(parts))):
-            raise ProgrammingError(f'relation "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
-        return oid
-
-    def _type_oid(self, text: str) -> int:
-        element = re.sub(r"(\s*\[\d*\])+\s*$", "", text)
-        found = self._named_type(element)
-        if found is not None and found[element != text]:
-            return found[element != text]
-        return self._source.oid_of.type(parse_declared_type(text, self._names.types))
-
-    def _named_type(self, text: str) -> tuple[int, int] | None:
-        """The OIDs of the type with a ``pg_type.typname``, and of its array type."""
-        *schema, name = split_identifiers(text)
-        if text.strip().lower() == "char":  # Without quotes, this keyword means character(1).
-            return None
-        known = self._source.dictionary
-        elements = (name[1:], *map(bare_name, self._source.owners(name))) if name.startswith("_") else ()
-        for own, is_array in ((name, False), *((one, True) for one in elements if array_type_name(one) == name)):
-            pair = None
-            is_registered = schema in ([], ["pg_catalog"])
-            if unreserved_folder(own):
-                is_registered = names_folder_type((*schema, own), self._names.types)
-            if is_registered and (built_in := TYPES.by_short_name.get(own)) is not None:
-                pair = built_in.oid, built_in.array_oid
-            elif schema != ["pg_catalog"] and "(" not in text.rpartition('"')[2]:
-                if (stored := self._names.type((*schema, own))) in known.types:
-                    pair = self._source.oid_of.user_types(stored)
-                elif (stored := self._names.relation((*schema, own))) in known.tables or stored in known.views:
-                    pair = self._source.oid_of.row_types(stored)
-            if pair is not None:
-                return (pair[1], 0) if is_array else pair
-        return None
-
-    def _routine_oid(self, text: str, has_arguments: bool) -> int:
-        written = re.split(r'\((?=(?:[^"]*"[^"]*")*[^"]*$)', text, maxsplit=1)[0]  # A quoted name may contain "(".
-        arguments = text[len(written) + 1 :].strip()
-        if has_arguments and not arguments.endswith(")"):
-            message = f'expected an argument list in "{text}"'
-            raise DataError(message, sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION)
-        parts = split_identifiers(written if has_arguments else text)
-        if len(parts) > 1 and not self._names.has_schema(parts[-2]):
-            raise missing_schema(parts[-2])
-        written_types = re.findall(r'(?:"[^"]*"|\([^)]*\)|[^,(])+', arguments[:-1].strip()) if has_arguments else ()
-        wanted, known = [self._type_oid(one.strip()) for one in written_types], self._procedures
-        found = [one.oid for one in known.named(parts) if not has_arguments or wanted == known.input_oids(one)]
-        if not found:
-            raise ProgrammingError(f'function "{text}" does not exist', sqlstate=sqlstate.UNDEFINED_FUNCTION)
-        if len(found) > 1:
-            raise ProgrammingError(f'more than one function named "{text}"', sqlstate="42725")
-        return found[0]
-
-    def optional_oid(self, kind: str, text: str) -> int | None:
-        """Like `oid`, but None for an unknown name."""
-        try:
-            return self.oid(kind, text)
-        except DatabaseError as error:
-            if kind == "regclass" and isinstance(error, NotSupportedError):
-                raise
-            return None
-
-    def name(self, kind: str, oid: int) -> str:
-        """Print a value of an object identifier type."""
-        if kind in ("regproc", "regprocedure"):
-            show = self._procedures.short_name if kind == "regproc" else self._procedures.signature
-            return self._of_routine(oid, show) or str(oid or "-")
-        if kind == "regtype":
-            return types.type_name(self._source, oid) or str(oid or "-")
-        if kind == "regclass" and (stored := self.relation(oid)):
-            return self._names.shown(stored)
-        if kind not in self._shown:
-            self._shown[kind] = self._all_names(kind)
-        return self._shown[kind].get(oid) or str(oid or "-")
-
-    def _all_names(self, kind: str) -> Mapping[int, str]:
-        if kind == "regrole":
-            return {role.id: quote_name(name) for name, role in self._source.access.roles.items()}
-        if kind == "regnamespace":
-            return {oid: quote_name(name) for name, oid in self._source.namespaces.items()}
-        return {}
-
-    @cached_property
-    def _procedures(self) -> Procedures:
-        return Procedures(self._source)
 
     def _of_routine(self, oid: int, describe: Callable[[Procedure], _T]) -> _T | None:
         found = self._procedures.find(oid)
         return None if found is None else describe(found)
-
-    def relation(self, relation: int | str) -> str:
-        """The stored name of the relation with an OID or a name. It is empty for an unknown OID."""
-        oid = self.oid("regclass", relation) if isinstance(relation, str) else relation
-        if oid < FIRST_USER_OID and (system := system_relations().get(oid)) is not None:
-            return self._names.stored(system)
-        return self._source.about(oid).relations.get(oid, "")
 
     def _index(self, relation: int | str) -> IndexDef | None:
         name = self.relation(relation)

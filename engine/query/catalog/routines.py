@@ -78,7 +78,7 @@ def pg_aggregate(source: CatalogSource) -> Rows:
     procedures = Procedures(source)
     for own in procedures.own:
         if (options := own.routine.aggregation) is not None:
-            step, final, combine = (procedures.short_name(f) if f else "-" for f in procedures.support_functions(own))
+            step, final, combine = (f.oid if f else 0 for f in procedures.support_functions(own))
             yield common | row(
                 aggfnoid=own.oid, aggtransfn=step, aggfinalfn=final, aggfinalextra=options.final_extra,
                 aggtranstype=procedures.type_oid(own, options.state_type), agginitval=options.initial,

@@ -7,6 +7,7 @@ from pkgutil import resolve_name
 from typing import Any
 
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
+from exdbsql.engine.query.functions.identifier_casts import routine_oid
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.catalogs.declarations import SystemColumn, SystemRelation, relations_in
 from exdbsql.schema.errors import NotSupportedError
@@ -48,9 +49,19 @@ def named_rows(name: str, source: CatalogSource) -> Iterator[dict[str, Any]]:
 
 
 def _completed(relation: SystemRelation, rows: Rows) -> Tuples:
-    """A row by name may omit columns, and may have values for other relations."""
+    """A row by name may omit columns, and may have values for other relations. A regproc may be given by name."""
     omitted = _omitted_values(relation)
-    return [tuple((omitted | row).values())[: len(omitted)] if isinstance(row, dict) else row for row in yielding(rows)]
+    made = [tuple((omitted | row).values())[: len(omitted)] if isinstance(row, dict) else row for row in yielding(rows)]
+    places = [at for at, column in enumerate(relation.attributes) if column.type == REGPROC]
+    return [_with_routine_oids(row, places) for row in yielding(made)] if places else made
+
+
+def _with_routine_oids(row: tuple[Any, ...], places: list[int]) -> tuple[Any, ...]:
+    values = list(row)
+    for at in places:
+        if isinstance(values[at], str):
+            values[at] = routine_oid(values[at])
+    return tuple(values)
 
 
 @cache
@@ -59,4 +70,4 @@ def _omitted_values(relation: SystemRelation) -> dict[str, Any]:
 
 
 def _zero(column: SystemColumn) -> object:
-    return "-" if column.type == REGPROC else False if column.type == BOOLEAN else 0 if column.type.is_integer else None
+    return False if column.type == BOOLEAN else 0 if column.type.is_integer or column.type == REGPROC else None

@@ -58,7 +58,7 @@ def with_iso_dates(text: str, dictionary: Dictionary) -> str:
     spellings: dict[str, str] = {}
     style = replace(date_style.current.get(), spellings=spellings)
     try:
-        deeply(lambda: style.run(_bind, _with_strings(text, trial), dictionary))
+        deeply(lambda: style.run(bind_definitions, _with_strings(text, trial), dictionary))
     except Error as error:
         if error.sqlstate in (sqlstate.INVALID_DATETIME_FORMAT, sqlstate.DATETIME_FIELD_OVERFLOW):
             raise
@@ -106,7 +106,8 @@ def _with_strings(text: str, values: dict[Token, str]) -> str:
     return text
 
 
-def _bind(text: str, before: Dictionary) -> None:
+def bind_definitions(text: str, before: Dictionary) -> None:
+    """Bind the expressions and queries that a DDL text defines."""
     for statement in parse_ddl(text, before.all_types):
         for step, made in list(single_steps(before, statement)):
             check_definitions(before, made)

@@ -19,6 +19,7 @@ from exdbsql.engine.query.binder.definitions import (
     generated_columns,
     new_expression,
 )
+from exdbsql.engine.query.binder.system.object_identifiers import with_definition_names
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.row_checks import row_checks
@@ -103,7 +104,8 @@ def change_function(
             continue
         text = part if isinstance(part, str) else _quoted(table.columns[part].name)
         context, node, value = new_expression(text, catalog.dictionary, table, ROW_REL, "ALTER TABLE")
-        codes.append(compiler.value(in_utc(operators.assigned, context, node, value, target, name)))
+        value = in_utc(operators.assigned, context, node, value, target, name)
+        codes.append(compiler.value(with_definition_names(context, value)))
     return compile_function(module, _OF_ROW, f"({', '.join(codes)},)" if codes else "()")
 
 

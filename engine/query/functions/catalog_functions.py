@@ -16,8 +16,9 @@ from exdbsql.engine.txn.session_sequences import SessionSettings
 from exdbsql.schema.base.identifiers import NOT_A_NAME
 from exdbsql.schema.base.manifests import extensions
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
-from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of
+from exdbsql.schema.types.catalog_types import INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
+from exdbsql.schema.types.identifier_types import OID_ALIASES
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CHAR, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of
 from exdbsql.schema.values.array import Array
 
 EXTENSIONS: Final = [
@@ -192,10 +193,8 @@ TYPE_ALIASES: Final = {
     "OID[]": array_of(OID),
     "NAME": NAME,
     "NAME[]": array_of(NAME),
-    '"CHAR"': CHAR,
-    '"CHAR"[]': array_of(TEXT),
-    "REGPROC": TEXT,
-    "REGPROCEDURE": TEXT,
+    **{name.upper(): SqlType(name) for name in OID_ALIASES},
+    **{f"{name.upper()}[]": array_of(SqlType(name)) for name in OID_ALIASES},
     "INT2VECTOR": INT2VECTOR,
     "OIDVECTOR": OIDVECTOR,
 }

@@ -19,6 +19,7 @@ from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BPCHAR,
+    CHAR,
     DOUBLE,
     NAME,
     NUMERIC,
@@ -31,6 +32,9 @@ from exdbsql.schema.types.sql_types import (
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.record import Shape
 
+NAME_CONVERSION: Final = "object_name"
+"""The name of a `Call` that reads or prints a type such as regclass."""
+_SHORT_STRINGS: Final = (NAME.name, CHAR.name)
 _RANK: Final = {t.name: float(rank) for rank, t in enumerate(NUMBER_LADDER)}
 _RANK[OID.name] = _RANK[BIGINT.name] + 0.5
 
@@ -63,6 +67,8 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
             result = array_of(common_type((result.element, t.element)) or TEXT)
         elif is_same_type(t, result):
             result = t.unconstrained
+        elif result.is_oid_alias and t.is_text:
+            result = TEXT
         elif can_convert_implicitly(t, result):
             result = result.unconstrained
         elif can_convert_implicitly(result, t):
@@ -86,6 +92,8 @@ def first_string_type(types: Sequence[SqlType | None]) -> SqlType | None:
     first = known[0]
     if all(t == first for t in types):
         return first
+    if (first.element or first) == CHAR and any(t != first for t in known):
+        return first.represented_as
     name = next((t for t in known if (t.element or t) == NAME), None)
     return first.unconstrained if name is None or (first.element or first) == TEXT else name
 
@@ -119,6 +127,8 @@ def comparison_types(left: SqlType, right: SqlType) -> tuple[SqlType, SqlType]:
         names = (left.name, right.name)
         ignores_spaces = BPCHAR.name in names and TEXT.name not in names
         return (BPCHAR, BPCHAR) if ignores_spaces else (TEXT, TEXT)
+    if all(t.is_oid_alias or t.is_integer for t in (left, right)):
+        return left, right
     target = common_type((left, right))
     assert target is not None
     return target, target
@@ -152,6 +162,8 @@ def can_convert_implicitly(source: SqlType, target: SqlType) -> bool:
     if cast is not None and cast.context is CastContext.IMPLICIT:
         return True
     base = source.represented_as
+    if source.is_oid_alias:
+        return target.is_text and target != CHAR
     return base is not source and can_convert_implicitly(base, target)
 
 
@@ -166,7 +178,7 @@ def _can_convert_row(source: SqlType, target: SqlType) -> bool:
 
 def can_assign(source: SqlType, target: SqlType) -> bool:
     """Whether INSERT and UPDATE may put a value of `source` into a column of `target` without a cast."""
-    if _is_string(target) or can_convert_implicitly(source, target):
+    if (_is_string(target) and target != CHAR) or can_convert_implicitly(source, target):
         return True
     if source.element is not None and target.element is not None:
         return can_assign(source.element, target.element)
@@ -180,7 +192,8 @@ def _is_string(t: SqlType) -> bool:
 
 
 def _find_cast(source: SqlType, target: SqlType) -> Cast | None:
-    return REGISTRY.cast(source, target) or REGISTRY.cast(source.represented_as, target)
+    found = REGISTRY.cast(source, target)
+    return found if found or source.names_objects else REGISTRY.cast(source.represented_as, target)
 
 
 def convert(expr: Expr, target: SqlType) -> Expr:
@@ -191,7 +204,7 @@ def convert(expr: Expr, target: SqlType) -> Expr:
         source = expr.known_type
     if target == NAME and not source.is_text:
         expr, source = convert(expr, TEXT), TEXT
-    if is_same_type(source, target) or (source.is_text and target.is_text and target != NAME):
+    if is_same_type(source, target) or (source.is_text and target.is_text and target.name not in _SHORT_STRINGS):
         return expr
     if source.is_record and target.is_record:
         if not target.is_composite:
@@ -205,7 +218,15 @@ def convert(expr: Expr, target: SqlType) -> Expr:
     if isinstance(expr, Const) and expr.value is None:
         return Const(target, True, None)
     nullable = expr.nullable or template.startswith("time_part")
+    if _converts_names(source, target) or _converts_names(target, source):
+        return Call(
+            target.unconstrained, nullable, NAME_CONVERSION, template, (expr,), names=names, volatility="stable"
+        )
     return Call(target.unconstrained, nullable, "cast", template, (expr,), checked=checked, names=names)
+
+
+def _converts_names(one: SqlType, other: SqlType) -> bool:
+    return one.names_objects and _is_string(other.element or other)
 
 
 def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tuple[str, Any], ...]]:
@@ -214,6 +235,8 @@ def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tupl
         return cast.template.replace("{length}", str(target.length)), cast.checked, cast.names
     if source.is_record and target.is_record and _can_convert_row(source, target):
         return ("to_row({0})", False, (("to_row", target.coerce),)) if target.is_composite else ("{0}", False, ())
+    if target == CHAR:
+        raise TypeError(f"{source} to {target}")
     if target.is_text:
         template, names = _to_text(source)
         return template, False, names

@@ -23,7 +23,6 @@ from exdbsql.schema.types.sql_types import (
     INTERVAL,
     NAME,
     OID,
-    REGPROC,
     TEXT,
     TIMESTAMPTZ,
     VARCHAR,
@@ -98,7 +97,7 @@ def _value_types(folder: Manifest | None = None) -> list[SqlType]:
     found = (
         SqlType(one.name) for one in TYPES.of(folder) if one.conversions is not None and one.spellings != ("cidr",)
     )
-    return [t for t in found if t not in (VARCHAR, REGPROC) and t.name != "record"]
+    return [t for t in found if t != VARCHAR and not t.is_oid_alias and t.name != "record"]
 
 
 def _operator(name: str, args: tuple[str, ...], result: str) -> Signature:
@@ -175,9 +174,14 @@ def _window_functions() -> Iterator[Signature]:
 
 def _io_functions(folder: Manifest | None = None) -> Iterator[Signature]:
     """The functions that ``pg_type`` names. Drivers choose their codecs by these names, but SQL can call only a few."""
-    kinds = [(one.io_function(""), one.name) for one in TYPES.of(folder)]
+    kinds = {
+        one.io_function(""): one.name for one in TYPES.of(folder) if one.io_prefix != TEXT.name or one.name == TEXT.name
+    }
+    kinds |= {f"{name}_": f"any{name}" for name in ("range", "multirange") if f"{name}_" in kinds}
+    if folder is None:
+        yield Signature("array_subscript_handler", ("internal",), "internal")
     generic = (("array_", "anyarray"), ("enum_", "anyenum"), ("domain_", _ANY)) if folder is None else ()
-    for prefix, name in (*kinds, *generic):
+    for prefix, name in (*kinds.items(), *generic):
         more = ("oid", "integer") if prefix in ("array_", "record_", "domain_") else ()
         yield Signature(f"{prefix}in", ("cstring", *more), name)
         yield Signature(f"{prefix}recv", ("internal", *more), name)

@@ -9,6 +9,7 @@ from typing import Final
 
 from exdbsql.engine.query.functions.registry import Module, Signature
 from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS
+from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, OID, TEXT, SqlType, array_of
 
 Overloads = tuple[tuple[SqlType, ...], ...]
@@ -16,7 +17,6 @@ _RELATION: Final = ((TEXT,), (OID,))
 """A relation is given by name or by OID. An untyped string is a name."""
 _PRIVILEGE: Final[Overloads] = tuple(product((TEXT, OID), (TEXT, OID), (TEXT,)))
 """The role, the object and the privileges. The role may be omitted."""
-IDENTIFIER_TYPES: Final = ("regclass", "regtype", "regnamespace", "regrole", "regproc", "regprocedure")
 SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "format_type": (((OID, INTEGER),), TEXT),
     "pg_get_expr": (((TEXT, OID), (TEXT, OID, BOOLEAN)), TEXT),
@@ -59,7 +59,7 @@ def _declared() -> Iterator[Signature]:
     for name, (overloads, result) in SIGNATURES.items():
         for args in overloads:
             yield Signature(name, tuple(t.name for t in args), result.name, volatility="s")
-    yield from (Signature(f"to_{kind}", (TEXT.name,), kind, volatility="s") for kind in IDENTIFIER_TYPES)
+    yield from (Signature(f"to_{kind}", (TEXT.name,), kind, volatility="s") for kind in OID_ALIASES)
     yield from _named_by_catalogs()
 
 

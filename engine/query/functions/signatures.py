@@ -20,7 +20,7 @@ from exdbsql.engine.query.functions.registry import folder_of
 from exdbsql.schema.base.declared_settings import DeclaredSetting
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.model.routines import Volatility
-from exdbsql.schema.types.sql_types import DOUBLE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType, array_of
+from exdbsql.schema.types.sql_types import CHAR, DOUBLE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType, array_of
 
 
 class Poly(Enum):
@@ -226,7 +226,7 @@ def _element(kinds: Sequence[Kind], types: Sequence[SqlType | None]) -> SqlType 
             found.append(t)
         else:
             found.append(t.unconstrained)
-    if found and all(t.is_text for t in found):
+    if found and all(t.is_text for t in found) and found[0] != CHAR:
         return found[0]  # the character types convert to each other, and PostgreSQL then keeps the first
     return common_type(found)
 

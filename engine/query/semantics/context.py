@@ -12,6 +12,7 @@ from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.parser.lexical import Literal, read_number, reader_of
 from exdbsql.engine.query.parser.literal_lists import ConstantList, Layout
+from exdbsql.engine.query.semantics.name_input import read_names
 from exdbsql.engine.query.semantics.name_log import NameLog
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
 from exdbsql.engine.query.semantics.variables import VariableUses
@@ -28,7 +29,7 @@ from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders
 from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.sql_types import TEXT, SqlType
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.functions.signatures import Function
@@ -51,6 +52,7 @@ class Slot:
         precision: the declared precision of the type that the context suggested.
         given: the type comes from the value, not from the context.
         is_expression: the literal was bound as one. Others, such as a label or a collation, count as pinned.
+        read_as: a type such as regclass, to which each execution converts the text.
     """
 
     type: SqlType | None = None
@@ -59,6 +61,7 @@ class Slot:
     precision: int | None = None
     given: bool = False
     is_expression: bool = False
+    read_as: SqlType | None = None
 
     def reuse(self) -> None:
         """Note a further use, in which the value must be of the slot's type exactly."""
@@ -115,8 +118,6 @@ class StatementContext:
     defined_rows: dict[syntax.Node, SqlType] = field(default_factory=dict)
     procedure: RoutineCall | None = None
     inlining: tuple[Routine, ...] = ()
-    fragment: syntax.Expression | None = None
-    """The inlined body or the default of a routine that is being bound. It is not part of `tree`."""
     owner: str = ""
     """The stored name of the table whose expression is being bound."""
     names: Names = field(init=False)
@@ -245,6 +246,22 @@ class StatementContext:
 
     def resolve(self, expr: Expr, target: SqlType, mode: str = STRICT) -> Expr:
         """Give an expression of unknown type the type `target`."""
+        if target.names_objects:
+            return self._resolve_names(expr, target, mode)
+        return self._resolve(expr, target, mode)
+
+    def _resolve_names(self, expr: Expr, target: SqlType, mode: str) -> Expr:
+        """The value stays text until the statement runs, because DDL can change what a name means."""
+        text = TEXT
+        if isinstance(expr, Param) and expr.slot >= len(self.literals):
+            if (target.element or target).is_record:
+                return self._resolve(expr, target, mode)
+            text = target.represented_as
+            if self.slots[expr.slot].type is None:
+                self.slots[expr.slot].read_as = target
+        return read_names(self._resolve(expr, text, mode), target, is_compared=mode == COMPARE)
+
+    def _resolve(self, expr: Expr, target: SqlType, mode: str) -> Expr:
         if isinstance(expr, Const):
             if expr.value is None:
                 return Const(target, True, None)

@@ -20,7 +20,7 @@ from exdbsql.engine.query.functions.conversions import (
     with_fields,
     without_padding,
 )
-from exdbsql.engine.query.functions.reals import for_output
+from exdbsql.engine.query.functions.output_forms import for_output
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
 from exdbsql.engine.query.ir.expressions import Call, Compare, Const, Expr, Param

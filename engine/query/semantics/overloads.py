@@ -9,7 +9,7 @@ from exdbsql.engine.query.functions.conversions import can_convert_implicitly
 from exdbsql.engine.query.semantics.polymorphism import element_of, polymorphism
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.pseudo_types import OBJECT_IDENTIFIERS, POLYMORPHIC, is_polymorphic
+from exdbsql.schema.types.pseudo_types import POLYMORPHIC, is_polymorphic
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import BOOLEAN, DOUBLE, INTERVAL, OID, TEXT, TIMESTAMPTZ, SqlType
 
@@ -87,16 +87,9 @@ def _hides(one: Candidate, other: Candidate) -> bool:
 
 def _accepts(one: Candidate, types: Types) -> bool:
     return polymorphism(one.types, types) is not None and all(
-        t is None or kind is ANY or is_polymorphic(kind) or _converts(t, base_and_domain(kind)[0])
+        t is None or kind is ANY or is_polymorphic(kind) or can_convert_implicitly(t, base_and_domain(kind)[0])
         for t, kind in zip(types, one.types, strict=True)
     )
-
-
-def _converts(t: SqlType, kind: SqlType) -> bool:
-    """A parameter such as ``regclass`` holds a name. Only a call converts an OID to it, so that is no registered cast."""
-    if kind.name in OBJECT_IDENTIFIERS and (t == OID or (t.is_text and kind.name == "regclass")):
-        return True
-    return can_convert_implicitly(t, kind)
 
 
 def _most(found: list[Candidate], score: Callable[[Candidate], int]) -> list[Candidate]:

@@ -43,6 +43,7 @@ from exdbsql.schema.errors import (
 )
 from exdbsql.schema.model.table import REPLICATED, Column, Identity, Table
 from exdbsql.schema.types.wider_types import includes
+from exdbsql.schema.values.object_names import with_names
 
 T = TypeVar("T")
 
@@ -73,7 +74,11 @@ class CopyIn:
         names = [column.name for column in self._columns]
         kinds = [column.type for column in self._columns]
         self._reader = RowReader(table.name, names, kinds, copy.options)
-        self._binary = BinaryReader(kinds, copy.options.encoding) if copy.options.is_binary else None
+        self._binary = (
+            with_names(session.object_names, BinaryReader, kinds, copy.options.encoding)
+            if copy.options.is_binary
+            else None
+        )
         self._is_wanted = _condition(session, copy, table, self._columns)
         self._dates = DateOrder()
         self._table, self._pending = table, PendingRows(session.engine, table)

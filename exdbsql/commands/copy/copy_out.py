@@ -39,7 +39,7 @@ class CopyOut:
         if copy.query:
             check_forced(copy, None, names)
         self.is_streamed, self._rows = more is not None, ResultRows(rows or [], more)
-        writer = RowWriter(names, [column.type for column in described], copy.options)
+        writer = RowWriter(names, [column.type for column in described], copy.options, session.object_names)
         self._header = writer.header()
         self._chunks = writer.chunks(self._rows.batches())
         self._records = writer.records(self._rows.batches())

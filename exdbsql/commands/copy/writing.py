@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import codecs
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -18,7 +18,7 @@ from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.value_size import rows_fit
-from exdbsql.schema.values import date_style
+from exdbsql.schema.values import date_style, object_names
 
 ROWS_AT_ONCE: Final = 500
 _BYTES_AT_ONCE: Final = 4 * 2**20
@@ -39,9 +39,16 @@ def _in_parts(batches: Batches) -> Batches:
 
 
 class RowWriter:
-    """Writes rows of columns `names` of types `kinds`."""
+    """Writes rows of columns `names` of types `kinds`. `objects` has the OIDs of types and the names for regclass."""
 
-    def __init__(self, names: Sequence[str], kinds: Sequence[SqlType], options: CopyOptions) -> None:
+    def __init__(
+        self,
+        names: Sequence[str],
+        kinds: Sequence[SqlType],
+        options: CopyOptions,
+        objects: object_names.ResolverSource = None,
+    ) -> None:
+        self._with_objects: Callable[..., Any] = partial(object_names.with_names, objects)
         self._names = names
         self._kinds = kinds
         self._date_style = date_style.current.get()
@@ -71,7 +78,8 @@ class RowWriter:
     def records(self, batches: Batches) -> Iterator[list[bytes]]:
         """Like `chunks`, with each part split into its rows."""
         if self._options.is_binary:
-            return binary_records(self._kinds, _in_parts(batches), self._options.encoding)
+            parts = binary_records(self._kinds, _in_parts(batches), self._options.encoding)
+            return iter(partial(self._with_objects, next, parts, None), None)
         return map(self._text_records, _in_parts(batches))
 
     def _text_records(self, rows: Sequence[tuple[Any, ...]]) -> list[bytes]:
@@ -100,7 +108,7 @@ class RowWriter:
         return map(self._options.delimiter.join, zip(*columns, strict=True))
 
     def _fields(self, column: int, values: Sequence[Any]) -> Sequence[str]:
-        return self._writers[column](text_column(self._kinds[column], values))
+        return self._writers[column](self._with_objects(text_column, self._kinds[column], values))
 
     def _encoded(self, text: str) -> bytes:
         try:

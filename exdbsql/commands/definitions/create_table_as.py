@@ -17,7 +17,7 @@ from exdbsql.engine.mvcc.memory import rows_size_function
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.query.functions.conversions import unpadded_rows
-from exdbsql.engine.query.functions.reals import holds_reals
+from exdbsql.engine.query.functions.output_forms import has_output_form
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.large.pending_rows import PendingRows, sized_batches
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -99,7 +99,7 @@ def collect_rows(
 ) -> None:
     """Add the result of a query to the pending rows of a table. The query streams if they may spill."""
     may_stream = transaction._database.placement.allows_disk(table) and not query.writes
-    rounds = any(holds_reals(column.type) for column in query.statement.columns or ())  # A stream prints them.
+    rounds = any(has_output_form(column.type) for column in query.statement.columns or ())  # A stream prints them.
     run = (query.statement.spooling if rounds else query.statement.stream).get() if may_stream else None
     rows = None if run is None else run(transaction, values)
     rows = query.statement.spool(transaction, values) if rows is None else rows
@@ -117,7 +117,7 @@ def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[Pla
 
 
 def _has_own_text(kind: SqlType) -> bool:
-    return is_user_defined(kind) or bool(listing("types", kind.name))
+    return is_user_defined(kind) or kind.represented_as != kind or bool(listing("types", kind.name))
 
 
 def _is_stored_as_text(column: ColumnInfo) -> bool:

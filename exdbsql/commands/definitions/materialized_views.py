@@ -11,6 +11,7 @@ from exdbsql.engine.ddl.truncation import delete_each_row
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.catalog.view_text import column_positions
 from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
+from exdbsql.engine.query.functions.output_forms import with_names_of_oids
 from exdbsql.engine.txn.large.pending_rows import PendingRows
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.engine.txn.transaction import Transaction
@@ -76,7 +77,7 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     if len(statement.columns) > len(columns):
         raise ProgrammingError("too many column names were specified", sqlstate=sqlstate.SYNTAX_ERROR)
     names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
-    types = (column.type and column.type.represented_as for column in columns)
+    types = (t if t is None or t.names_objects else t.represented_as for t in (column.type for column in columns))
     parts = ", ".join(
         f"{quote_name(name)} {kind and stored_type_sql(kind)}" for name, kind in zip(names, types, strict=True)
     )
@@ -135,9 +136,12 @@ def _query_rows(session: CommandSession, transaction: Transaction, view: Table, 
     columns = list(zip(positions, view.column_types, strict=True))
     found = [column.type for column in query.statement.columns or ()]
     places = [at for at, t in columns if (source := found[at]) and is_padded(source) and not is_padded(t)]
+    # A view that has a text column for a type such as regclass stores the name.
+    texts = {at for at, t in columns if (t.element or t).is_text}
+    printed = [t if at in texts and t and t.names_objects else None for at, t in enumerate(found)]
 
     def stored(row: Row) -> Row:
-        (row,) = unpadded_rows([row], places) if places else (row,)
+        (row,) = unpadded_rows(with_names_of_oids([row], printed) if any(printed) else [row], places)
         return tuple([t.coerce(row[at]) for at, t in columns])
 
     collect = partial(collect_rows, query, view, pending, convert=stored)

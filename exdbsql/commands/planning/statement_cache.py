@@ -26,7 +26,8 @@ from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.generated_code import define
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
-from exdbsql.engine.query.functions.reals import with_shortest_reals
+from exdbsql.engine.query.definitions.name_literals import with_name_casts
+from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.prepare import Bound, Planner
 from exdbsql.engine.query.runtime.spilling.row_file import buffered
@@ -147,7 +148,7 @@ class PlannedStatement:
         self.is_short = statement.is_short.get() is True
         self.run: Callable[[Transaction, tuple[Any, ...]], Any] = statement.call
         if columns is not None:
-            self.run = with_shortest_reals(self.run, [column.type for column in columns])
+            self.run = with_output_forms(self.run, [column.type for column in columns])
         self.shape = Shape(statement.kind.upper(), None if columns is None else tuple(map(_column_info, columns)))
         self.gives_rows = columns is not None
         self.writes = statement.writes
@@ -167,7 +168,7 @@ class PlannedStatement:
         statement = self.statement
         if not statement.reads_disk(transaction):
             return self.run(transaction, values)
-        run = with_shortest_reals(statement.spool, [column.type for column in statement.columns or ()], is_lazy=True)
+        run = with_output_forms(statement.spool, [column.type for column in statement.columns or ()], is_lazy=True)
         rows = run(transaction, values)
         return rows if isinstance(rows, Sequence) else buffered(work_area(transaction), rows)
 
@@ -510,7 +511,8 @@ def read_refused(sql: str, error: ProgrammingError) -> Control | None:
 
 
 def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
-    resolved, statement = resolved_ddl(sql, Names(dictionary, path))
+    names = Names(dictionary, path)
+    resolved, statement = resolved_ddl(with_name_casts(sql, names), names)
     sql = with_iso_dates(resolved, dictionary)
     if statement is not None and sql == resolved:
         return DdlText(sql, statement)

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
+from exdbsql.engine.query.functions.registry import Cast, CastContext, Module, Signature
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.text_search import (
     DEFAULT_CONFIGURATION,
@@ -20,10 +20,10 @@ from exdbsql.extensions.text_search.matching import matches
 from exdbsql.extensions.text_search.rewriting import rewrite
 from exdbsql.extensions.text_search.tsquery import AND, OR, TsQuery, followed_by
 from exdbsql.extensions.text_search.tsvector import TsVector
-from exdbsql.schema.types.catalog_types import CHAR
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
+    CHAR,
     INTEGER,
     JSON,
     JSONB,
@@ -162,4 +162,11 @@ def _casts() -> Iterator[Cast]:
         yield from (Cast(t, number, CastContext.ASSIGNMENT, "{0}.oid") for number in (INTEGER, BIGINT))
 
 
-MODULE: Final = Module(list(_functions()), list(_operators()), list(_casts()))
+def _named_by_catalogs() -> Iterator[Signature]:
+    """The functions of ``pg_ts_parser`` and ``pg_ts_template``. SQL cannot call them."""
+    names = [f"prsd_{step}" for step in ("start", "nexttoken", "end", "headline", "lextype")]
+    names += [f"d{template}_{step}" for template in ("simple", "snowball") for step in ("init", "lexize")]
+    return (Signature(name, ("internal",), "internal") for name in names)
+
+
+MODULE: Final = Module(list(_functions()), list(_operators()), list(_casts()), _named_by_catalogs)

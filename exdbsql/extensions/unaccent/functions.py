@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.registry import Module
+from exdbsql.engine.query.functions.registry import Module, Signature
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.extensions.unaccent.mapping import replacements
 from exdbsql.schema.types.sql_types import TEXT, SqlType
@@ -20,5 +20,9 @@ MODULE: Final = Module(
     [
         Function.by("unaccent", (TEXT,), TEXT, _unaccent, volatility="stable", is_quick=True),
         Function.by("unaccent", (SqlType("regdictionary"), TEXT), TEXT, _by_dictionary, volatility="stable"),
-    ]
+    ],
+    declared=lambda: [  # pg_ts_template names them.
+        Signature("unaccent_init", ("internal",), "internal"),
+        Signature("unaccent_lexize", ("internal",) * 4, "internal"),
+    ],
 )

@@ -19,6 +19,7 @@ from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.decimal_context import SessionContext
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
+from exdbsql.schema.values import object_names
 from exdbsql.schema.values.date_style import DEFAULT, DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.numbers import numeric_overflow
@@ -44,6 +45,7 @@ class ConcurrencyGuard:
         self.running = running
         self.reentered_by = 0
         self._block = block
+        self._object_names: object_names.ResolverSource = None
         self.use_date_style(DEFAULT)
         self.redact: Callable[[Error], None] = lambda error: None
         self._in_cluster = in_cluster
@@ -94,6 +96,7 @@ class ConcurrencyGuard:
         variables = copy_context()
         variables.run(setcontext, self._decimal_context)
         variables.run(executing.set, self.running)
+        variables.run(object_names.current.set, self._object_names)
         if self.date_style is not current_date_style.get():
             variables.run(current_date_style.set, self.date_style)
         return variables.run(work, *arguments)
@@ -110,12 +113,18 @@ class ConcurrencyGuard:
         elif isinstance(problem, (Exception, StatementCancelled)):
             raise as_error(problem) from problem
 
+    def use_object_names(self, source: object_names.ResolverSource) -> None:
+        """Set what operations read and print values of types such as regclass with."""
+        self._object_names = source
+        self.in_own_context(object_names.current.set, source)
+
     def use_date_style(self, style: DateStyle) -> None:
         """Apply a new DateStyle."""
         self.date_style = style
         variables = with_exact_numerics(Context())  # set_config may be running in the previous one
         variables.run(current_date_style.set, style)
         variables.run(executing.set, self.running)
+        variables.run(object_names.current.set, self._object_names)
         self.in_own_context: Callable[..., Any] = variables.run
 
     def run_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:

@@ -12,6 +12,7 @@ from exdbsql.commands.planning.statement_cache import read_refused
 from exdbsql.commands.result_rows import OnDemand, ResultRows
 from exdbsql.commands.syntax.control import CreateTableAs, Modes, parse_control
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.functions.output_forms import with_oids_of_names
 from exdbsql.engine.routines.compiler import compile_block, compile_routine, compile_trigger
 from exdbsql.engine.txn.routine_host import (
     Columns,
@@ -346,7 +347,7 @@ class SessionHost:
         shape, rows, _, _ = self.stack.fetching(
             self.guard.reentered, partial(run_cursor, self.session, Fetch(name, *how))
         )
-        return columns_of(shape) or (), rows or []
+        return columns_of(shape) or (), with_oids_of_names(rows or [], shape.named_types)
 
     def close_cursor(self, name: str) -> None:
         """Close a cursor of the session."""

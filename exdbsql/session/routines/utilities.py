@@ -33,6 +33,7 @@ from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.table_locks import is_concurrent
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.functions.output_forms import with_oids_of_names
 from exdbsql.engine.txn.routine_host import Columns, Variable
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
@@ -113,7 +114,7 @@ class NestedUtility:
         self.tag, self.shape = self.tag if self._query else shape.kind, shape
         if (columns := columns_of(shape)) != self.columns:
             self.columns = columns
-        return max(count, 0) if rows is None else rows
+        return max(count, 0) if rows is None else with_oids_of_names(rows, shape.named_types)
 
     def _in_block(self, txn: Transaction, work: Callable[[], Answer]) -> Answer:
         host = self._host

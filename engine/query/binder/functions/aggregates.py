@@ -18,7 +18,7 @@ from exdbsql.engine.query.functions.aggregates import (
     ordered_set,
 )
 from exdbsql.engine.query.functions.conversions import convert
-from exdbsql.engine.query.functions.reals import for_output
+from exdbsql.engine.query.functions.output_forms import for_output
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Resolved, resolve
 from exdbsql.engine.query.ir.expressions import Call, Case, Column, Expr, null, true

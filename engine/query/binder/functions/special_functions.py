@@ -7,18 +7,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder.functions import variadic
 from exdbsql.engine.query.binder.system import catalog_functions as catalog
-from exdbsql.engine.query.functions.registry import folder_of
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
-from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.model.oids import built_in_type_oid
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.catalog_types import CatalogType
-from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.sql_types import (
     INTEGER,
-    TEXT,
+    REGTYPE,
     SqlType,
     array_of,
 )
@@ -48,19 +45,14 @@ def merge_action(binder: ExpressionBinder, node: syntax.Call) -> Expr:
 
 
 def pg_typeof(binder: ExpressionBinder, node: syntax.Call) -> Expr:
-    """The name of a type, as text."""
+    """The type of an expression."""
     if len(node.args) != 1:
         raise binder.context.error(node, "function pg_typeof takes one argument", sqlstate.UNDEFINED_FUNCTION)
     arg = binder.bind(node.args[0])
-    if arg.type is not None and is_user_defined(own := arg.type.element or arg.type):
-        name = binder.context.catalog_names.shown(relation_of(own.name)) + ("" if own is arg.type else "[]")
-    elif arg.type is not None and (folder := folder_of(arg.type)) is not None:
-        name = binder.context.names.qualifier(folder, own.name) + arg.type.name
-    else:
-        name = "unknown" if arg.type is None else arg.type.alias if isinstance(arg.type, CatalogType) else arg.type.name
-    result = Const(TEXT, False, name)
+    oid = built_in_type_oid("unknown") if arg.type is None else binder.context.dictionary.oid_of.type(arg.type)
+    result = Const(REGTYPE, False, oid)
     if differs_per_call(arg):
-        return Call(TEXT, False, "pg_typeof", "({0}, {1})[1]", (arg, result), strict=False)
+        return Call(REGTYPE, False, "pg_typeof", "({0}, {1})[1]", (arg, result), strict=False)
     return result
 
 

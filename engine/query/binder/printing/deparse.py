@@ -27,10 +27,11 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import walk
-from exdbsql.schema.types.catalog_types import CHAR, CatalogType
+from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.pseudo_types import is_pseudo
-from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, JSONB, NUMERIC, TEXT, VARCHAR, SqlType, array_of
+from exdbsql.schema.types.sql_types import BOOLEAN, CHAR, INTEGER, JSONB, NUMERIC, TEXT, VARCHAR, SqlType, array_of
 from exdbsql.schema.values.session_zone import in_utc
 
 _NEVER, _OR, _AND, _NOT, _OPERATOR, _SUM, _PRODUCT, _ATOM = range(8)
@@ -84,11 +85,7 @@ def _constant(text: str, target: SqlType) -> str:
         return str(value).lower()
     if (kind == INTEGER and value >= 0) or (kind == NUMERIC and re.fullmatch(r"\d+\.\d+", shown)):
         return shown if kind == target else f"{shown}::{target}"
-    return f"{quote_text(shown)}::{_type_sql(target)}"
-
-
-def _type_sql(t: SqlType) -> str:
-    return CHAR.alias + "[]" * t.is_array if (t.element or t) is CHAR else str(t)
+    return f"{quote_text(shown)}::{target}"
 
 
 class _Printer:
@@ -240,13 +237,13 @@ class _Printer:
 
     def _written_cast(self, node: syntax.Cast) -> _Printed:
         operand, name = node.operand, system_type_name(node.type)
-        if name in ("regclass", "regtype", "jsonpath") and isinstance(operand, syntax.String):
+        if name in (*OID_ALIASES, "jsonpath") and isinstance(operand, syntax.String):
             return _Printed(f"{quote_text(operand.value)}::{name}")
         declared = declared_type(self._binder.context, node.type)
         target, domain = base_and_domain(declared)
-        if (target.element or target) is CHAR and isinstance(operand, syntax.String):
+        if (target.element or target) == CHAR and isinstance(operand, syntax.String):
             return self._as(operand, target)
-        if isinstance(target, CatalogType) or name.startswith("reg"):
+        if isinstance(target, CatalogType) or name.startswith(("regconfig", "regdictionary")):
             raise _unprintable()
         if domain is not None:
             return self._cast(self._as(operand, self._type(operand) or target.unconstrained), domain)

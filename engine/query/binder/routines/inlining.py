@@ -52,7 +52,6 @@ def inlined(binder: ExpressionBinder, call: RoutineCall, args: Sequence[Expr]) -
         if found is None:
             return None
         context.text, node = found
-        context.fragment = node
         context.names, context.inlining = names, (*outer.inlining, routine)
         if routine.body_form != "string":
             context.use_stored_names()

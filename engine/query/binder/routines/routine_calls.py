@@ -11,7 +11,6 @@ from exdbsql.engine.query.binder.routines import inlining
 from exdbsql.engine.query.binder.routines.routine_lookup import Match, find, parameters_of, signature
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.binder.scalars import domain_casts, structures
-from exdbsql.engine.query.binder.system.catalog_functions import identifier_argument
 from exdbsql.engine.query.functions.conversions import retyped
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
 from exdbsql.engine.query.semantics import operators
@@ -125,7 +124,7 @@ def typed_call(dictionary: Dictionary, routine: Routine, types: Polymorphism) ->
 def _converted(context: StatementContext, node: syntax.Node, arg: Expr, declared: SqlType) -> Expr:
     target, domain = base_and_domain(declared)
     value = operators.assigned(context, node, arg, target, "") if arg.type is None else arg
-    value = operators.coerced(context, node, identifier_argument(context, value, target), target)
+    value = operators.coerced(context, node, value, target)
     if value.known_type.name != target.name and target.is_text:
         value = retyped(value, target)
     if domain is None:
@@ -139,8 +138,7 @@ def _default(binder: ExpressionBinder, text: str) -> Expr:
     context.text, context.slot_of_offset, context.variables, context.name_log = text, {}, None, None
     context.use_stored_names()
     try:
-        context.fragment = parse_expression(text)
-        return type(binder)(context, Scope(context), binder.queries, "DEFAULT expressions").bind(context.fragment)
+        return type(binder)(context, Scope(context), binder.queries, "DEFAULT expressions").bind(parse_expression(text))
     except DatabaseError as error:
         error.position = error.statement = None
         raise

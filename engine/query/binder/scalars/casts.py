@@ -8,20 +8,19 @@ from typing import TYPE_CHECKING, Final
 from exdbsql.engine.query.binder import row_types
 from exdbsql.engine.query.binder.scalars import domain_casts, field_domains, records, structures
 from exdbsql.engine.query.binder.system import catalog_functions
+from exdbsql.engine.query.binder.system.object_identifiers import with_definition_names
 from exdbsql.engine.query.functions.catalog_functions import TYPE_ALIASES
 from exdbsql.engine.query.functions.relative_dates import is_relative_constant
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr
-from exdbsql.engine.query.library.single_bytes import char_to_integer
+from exdbsql.engine.query.ir.expressions import Const, Expr
 from exdbsql.engine.query.semantics import operators, other_dialects
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import active_overrides, overridable
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.catalog_types import CHAR
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import VOID
-from exdbsql.schema.types.sql_types import BPCHAR, INTEGER, INTERVAL, RECORD, SqlType, array_of
+from exdbsql.schema.types.sql_types import BPCHAR, INTERVAL, RECORD, SqlType, array_of
 from exdbsql.schema.types.type_names import is_built_in, parse_declared_type
 from exdbsql.schema.values.array import Array
 
@@ -50,12 +49,10 @@ def cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr:
         value = operators.cast(context, node, array_for(binder, operand, target), target)
     elif node.is_literal and target.fields is not None and isinstance(operand, syntax.String):
         value = _interval_literal(context, operand, target)
-    elif (value := binder.bind(operand)).type is CHAR and target == INTEGER:
-        value = Call(
-            INTEGER, value.nullable, "cast", "char_code({0})", (value,), names=(("char_code", char_to_integer),)
-        )
     else:
-        value = operators.cast(context, node, value, target)
+        value = operators.cast(context, node, binder.bind(operand), target)
+    if context.names.path.is_stored and (target.names_objects or context.is_isolated):
+        value = with_definition_names(context, value)
     return value if domain is None else domain_casts.checked(context.dictionary, domain, value)
 
 

@@ -26,7 +26,6 @@ from exdbsql.engine.query.binder.scalars import (
     texts,
     whole_rows,
 )
-from exdbsql.engine.query.binder.system import catalog_functions as catalog
 from exdbsql.engine.query.binder.system import role_functions, system_columns
 from exdbsql.engine.query.binder.system.path_functions import under_search_path
 from exdbsql.engine.query.binder.system.system_relations import table_oid
@@ -138,8 +137,7 @@ class ExpressionBinder:
 
     def column(self, node: syntax.ColumnRef | syntax.Star) -> Expr:
         if self.context.variables is not None:
-            value = variables.column_or_variable(self.scope, node, lambda: self._column(node))
-            return catalog.identifier_variable(self.context, node, value)
+            return variables.column_or_variable(self.scope, node, lambda: self._column(node))
         return self._column(node)
 
     def _column(self, node: syntax.ColumnRef | syntax.Star) -> Expr:
@@ -162,7 +160,7 @@ class ExpressionBinder:
 
     def parameter(self, node: syntax.Parameter) -> Expr:
         if self.context.variables is not None:
-            return catalog.identifier_variable(self.context, node, variables.numbered(self.context, node))
+            return variables.numbered(self.context, node)
         return self.context.parameter(node.number)
 
     def boolean(self, node: syntax.Boolean) -> Expr:

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder.routines import user_operators
 from exdbsql.engine.query.binder.scalars import field_domains, records, rows, texts
-from exdbsql.engine.query.binder.system.catalog_functions import compared_identifiers
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import is_extension_type, resolve
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Const, Expr, Fold
@@ -44,7 +43,7 @@ def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
         left, right = binder.bind(node.left), binder.bind(node.right)
         if own := user_operators.applied(binder, node, left, right):
             return own
-        sides = compared_identifiers(binder.context, left, right)
+        sides = left, right
         return operators.comparison(
             binder.context, node, comparison, *(operand(binder.context, node, side) for side in sides)
         )

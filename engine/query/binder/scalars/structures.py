@@ -16,9 +16,10 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.catalog_types import CHAR, is_vector
+from exdbsql.schema.types.catalog_types import is_vector
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
+    CHAR,
     INTEGER,
     JSONB,
     NAME,

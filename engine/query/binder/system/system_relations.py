@@ -20,7 +20,7 @@ from exdbsql.schema.catalogs.declarations import (
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.row_types import system_columns, system_row_type
-from exdbsql.schema.model.search_path import ALL_NAMES, note_names
+from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, OID, SqlType
 
@@ -30,12 +30,17 @@ if TYPE_CHECKING:
 _Reader = Callable[[Any], list[tuple[Any, ...]]]
 
 
-def catalog_source(context: StatementContext) -> CatalogSource:
-    """The source that all parts of a statement share."""
+def new_source(names: Names) -> CatalogSource:
+    """The source of the catalogs under a search path."""
     from exdbsql.engine.query.binder.system.catalog_source import BoundSource  # It imports the whole binder.
 
+    return BoundSource(names)
+
+
+def catalog_source(context: StatementContext) -> CatalogSource:
+    """The source that all parts of a statement share."""
     note_names(ALL_NAMES)
-    source: CatalogSource = context.made.get("catalog") or BoundSource(context.catalog_names)
+    source: CatalogSource = context.made.get("catalog") or new_source(context.catalog_names)
     context.made["catalog"] = source
     return source
 

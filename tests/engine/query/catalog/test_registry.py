@@ -74,7 +74,7 @@ def test_every_catalog_has_rows_of_its_columns_and_an_oid(con):
         rows = con.execute(f"SELECT * FROM {name} WHERE tableoid = '{name}'::regclass").fetchall()
         for row in rows[:: max(1, len(rows) // 10)]:
             for (column, kind, _), value in zip(view.attributes, row, strict=True):
-                assert kind.coerce(value) == value, (name, column)
+                assert (kind.represented_as if kind.names_objects else kind).coerce(value) == value, (name, column)
 
 
 def test_a_module_adds_its_entries():
