@@ -12,13 +12,16 @@ from exdbsql.schema.model.changed_objects import changed_sequences, changed_tabl
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, SetFiring, StorageSetting, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import (
     AlterIndex,
+    AlterPolicy,
     AlterTable,
     AlterTrigger,
     CreateIndex,
+    CreatePolicy,
     CreateTrigger,
     CreateView,
     DdlStatement,
     DropIndex,
+    DropPolicy,
     DropTable,
     DropTrigger,
 )
@@ -64,6 +67,8 @@ def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, in
             names, mode = [trigger.relation], modes.SHARE_ROW_EXCLUSIVE_LOCK
         case AlterTrigger(relation=name) | DropTrigger(relation=name):
             names, mode = [name], modes.ACCESS_EXCLUSIVE_LOCK
+        case CreatePolicy() | AlterPolicy() | DropPolicy():
+            names, mode = [statement.relation], modes.ACCESS_EXCLUSIVE_LOCK
         case DropTable():
             names, mode = list(statement.names), modes.ACCESS_EXCLUSIVE_LOCK
         case DropIndex():

@@ -21,7 +21,7 @@ from exdbsql.schema.model.ddl_statements import RenameLabel
 from exdbsql.schema.model.parts import with_entries
 from exdbsql.schema.model.queries import parse_stored_query
 from exdbsql.schema.model.references import replaced
-from exdbsql.schema.model.stored_texts import StoredText, with_texts
+from exdbsql.schema.model.stored_texts import CODE_PARTS, StoredText, with_texts
 from exdbsql.schema.model.table import Column, IndexDef, Table, View
 from exdbsql.schema.sqlstate import INVALID_TEXT_REPRESENTATION
 from exdbsql.schema.syntax import nodes
@@ -55,7 +55,7 @@ class LabelLiterals:
         code = {
             (part, key): with_texts(part, value, self._code)
             for part, key, value in entries_with(before, *terms)
-            if part in ("routines", "triggers", "types")
+            if part in (*CODE_PARTS, "types")
         }
         return replace(before, **with_entries(before, code)).changed(
             tables=before.tables.updated((name, self._table(before.tables[name])) for name in sorted(tables)),
