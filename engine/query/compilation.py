@@ -45,6 +45,7 @@ from exdbsql.engine.query.variants import Asked, Run, Variant, Variants, size_of
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.partition_tree import with_partitions
 from exdbsql.schema.model.search_path import Names, SearchPath, looked_up
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
@@ -128,7 +129,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         volatile_functions=Lazy(lambda: volatile_functions(evaluated_parts(bound))),
         calls_volatile=calls_volatile,
         procedure=context.procedure,
-        tables=tuple(context.tables),
+        tables=tuple(table.name for table in with_partitions(database.dictionary, context.tables.values())),
         requirements=tuple(context.requirements),
         dependencies=dependencies,
         kinds=frozenset(t.kind for t in context.tables.values()),
@@ -327,7 +328,7 @@ def _read_fast_path(bound: BoundStatement, *arguments: Any) -> ReadFastPath | No
 
 
 def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], dictionary: Dictionary) -> TableLocks:
-    locks = {(table.id, ROW_SHARE_LOCK) for table in locked}
+    locks = {(table.id, ROW_SHARE_LOCK) for table in with_partitions(dictionary, locked)}
     for change in _table_changes(bound):
         table = change.row.table
         for assigned, deletes in _effects(change):
@@ -336,7 +337,7 @@ def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], 
     if dictionary.sequences:  # A statement waits for these before its snapshot. `Sequences.next` locks the others.
         locks |= {(sequence.id, ROW_EXCLUSIVE_LOCK) for sequence in sequence_demand(bound, dictionary)}
     stronger = {table for table, _ in locks}
-    locks |= {(table.id, ACCESS_SHARE_LOCK) for table in read if table.id not in stronger}
+    locks |= {(table.id, ACCESS_SHARE_LOCK) for table in with_partitions(dictionary, read) if table.id not in stronger}
     return frozenset(lock for lock in locks if lock[0] > 0)  # temporary tables have negative ids
 
 

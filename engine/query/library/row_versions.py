@@ -6,11 +6,13 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.partitions.bounds import bounds_of, projection
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
 from exdbsql.engine.txn.system.update_counts import update_count
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack
 
 _HASHED: Final = 1 << 104
@@ -81,3 +83,14 @@ def row_version(txn: Transaction, table: str, is_returned: bool, row_id: int | N
         is_written = is_returned or (store in txn.by_table and txn.by_table[store].writes.get(key) == row)
         version += update_count(txn, store, key, row, is_written=is_written and is_counted)
     return FIRST_NORMAL_ID + (version - FIRST_NORMAL_ID) % (2**31 - FIRST_NORMAL_ID)
+
+
+def version_in_leaf(
+    dictionary: Dictionary, txn: Transaction, table: str, is_returned: bool, row_id: Any, *row: Any
+) -> int:
+    """Like `row_version`, for a row of a partitioned table."""
+    while (parent := dictionary.tables[table]).partition_key is not None:
+        bounds = bounds_of(dictionary, table)
+        table = str(bounds.route(bounds.key_of(row)))
+        row = projection(parent.column_positions(dictionary.tables[table].column_names))(row)
+    return row_version(txn, table, is_returned, row_id, *row)

@@ -73,5 +73,11 @@ def _query_of(session: CommandSession, copy: Copy) -> str:
                 hint="Try the COPY (SELECT ...) TO variant.",
             )
         raise no_relation(copy, dictionary.tables)
+    if store.definition.partition_key is not None:
+        raise ProgrammingError(
+            f'cannot copy from partitioned table "{copy.table}"',
+            sqlstate=states.WRONG_OBJECT_TYPE,
+            hint="Try the COPY (SELECT ...) TO variant.",
+        )
     names = column_names(store.definition, copy)
     return f"SELECT {quote_names(names)} FROM {session.names.shown(store.name)}"

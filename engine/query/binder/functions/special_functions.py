@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder.functions import variadic
 from exdbsql.engine.query.binder.system import catalog_functions as catalog
+from exdbsql.engine.query.binder.system.hash_partitions import satisfies_hash_partition
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
@@ -106,6 +107,7 @@ FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
     "grouping": grouping,
     "merge_action": merge_action,
     "pg_typeof": pg_typeof,
+    "satisfies_hash_partition": satisfies_hash_partition,
     "num_nulls": count_nulls,
     "num_nonnulls": count_nulls,
     "enum_first": enum_function,

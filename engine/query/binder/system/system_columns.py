@@ -9,13 +9,14 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from exdbsql.engine.query.binder.system.partition_columns import needs_leaves, partitioned_scan
 from exdbsql.engine.query.functions.aggregates import is_aggregate_name
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
 from exdbsql.engine.query.ir.plan import Scan
-from exdbsql.engine.query.library.row_versions import row_identifier, row_version
+from exdbsql.engine.query.library.row_versions import row_identifier, row_version, version_in_leaf
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns
 from exdbsql.schema import sqlstate
@@ -75,7 +76,7 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
         return source.system.xmax
     if name == "xmin":
         _check_version_use(scope, node)
-        return _version(source, source.system)
+        return _version(context, source, source.system)
     _check_identifier_use(context, node)
     key = key_of(source)
     if not key:
@@ -86,7 +87,7 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
     )
 
 
-def _version(source: Source, system: SystemColumns) -> Expr:
+def _version(context: StatementContext, source: Source, system: SystemColumns) -> Expr:
     assert source.table is not None
     values = map(source.implicit_column, range(len(source.names)))
     row_id = Const(BIGINT, True, None) if system.row_id is None else key_of(source)[0]
@@ -94,7 +95,8 @@ def _version(source: Source, system: SystemColumns) -> Expr:
     template = f"row_version(txn, table, {system.xmax is not None}, {', '.join(f'{{{i}}}' for i in range(len(args)))})"
     if source.optional:
         template, args = f"(None if {{{len(args)}}} is None else {template})", (*args, key_of(source)[0])
-    names = ("row_version", row_version), ("table", source.table.name)
+    function = partial(version_in_leaf, context.dictionary) if source.table.partition_key else row_version
+    names = ("row_version", function), ("table", source.table.name)
     return Call(XID, source.optional, "xmin", template, args, False, names=names, volatility="stable")
 
 
