@@ -11,6 +11,7 @@ from exdbsql.engine.query.filters.predicates import local_predicate, row_filter
 from exdbsql.engine.query.filters.stored_text import to_stored
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, ProgrammingError
+from exdbsql.schema.model.partition_tree import leaves_of
 from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import TableKind
@@ -20,7 +21,7 @@ class ExchangeTables:
     """The tables of one call, as they were defined at its start.
 
     Attributes:
-        names: their stored names.
+        names: their stored names. The leaves stand for a partitioned table.
     """
 
     def __init__(self, session: CommandSession, tables: Sequence[str] | None, where: Where) -> None:
@@ -29,19 +30,25 @@ class ExchangeTables:
         self._visible = Names(dictionary, session.names.path)
         if tables is None:
             own = sorted(filter(self._visible.in_database, dictionary.tables), key=lambda n: dictionary.tables[n].id)
-            self.names = [name for name in own if dictionary.tables[name].kind is TableKind.DISTRIBUTED]
+            self.names = [
+                name
+                for name in own
+                if dictionary.tables[name].kind is TableKind.DISTRIBUTED and not dictionary.tables[name].partition_key
+            ]
         else:
-            self.names = list(map(self._stored_name, tables))
+            self.names = [name for table in tables for name in self._stored_names(table)]
         self._where = dict.fromkeys(self.names, where) if isinstance(where, str) else {}
         if where is not None and not isinstance(where, str):
             for table, condition in where.items():
-                self._add_condition(table, condition)
+                for name in self._stored_names(table):
+                    self._add_condition(table, name, condition)
 
-    def _stored_name(self, table: str) -> str:
-        return self._visible.loosely(table, table.split(".", 1))
+    def _stored_names(self, table: str) -> list[str]:
+        name = self._visible.loosely(table, table.split(".", 1))
+        leaves = leaves_of(self._dictionary, self._dictionary.tables[name]) if name in self._dictionary.tables else ()
+        return [leaf.name for leaf in leaves] or [name]
 
-    def _add_condition(self, table: str, condition: str) -> None:
-        name = self._stored_name(table)
+    def _add_condition(self, table: str, name: str, condition: str) -> None:
         if name not in self.names:
             message = f'there is a condition for "{table}", which is not among the tables'
             raise ProgrammingError(message, sqlstate=states.UNDEFINED_TABLE)

@@ -7,6 +7,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.partition_tree import subtree_of
 
 
 def lock_tables(session: CommandSession, statement: LockTables) -> None:
@@ -22,8 +23,8 @@ def lock_tables(session: CommandSession, statement: LockTables) -> None:
     privileges += ["INSERT"] if mode <= ROW_EXCLUSIVE_LOCK else []
     privileges += ["UPDATE", "DELETE", "TRUNCATE"]
     transaction, dictionary = block.transaction, session.engine.dictionary
-    for name, text in statement.tables:
-        for store in _tables_of(session, name, text, privileges):
+    for (name, text), only in zip(statement.tables, statement.only, strict=True):
+        for store in _tables_of(session, name, text, privileges, only=only):
             is_shared = not store.definition.is_temporary if transaction is None else transaction.is_shared(store)
             if is_shared and not session.coordination.lock_table(store, mode, statement.waits):
                 raise OperationalError(
@@ -39,15 +40,16 @@ def lock_tables(session: CommandSession, statement: LockTables) -> None:
                 transaction.refresh()  # the old snapshot could not read the table, and has read no other
 
 
-def _tables_of(session: CommandSession, name: str, text: str, privileges: list[str]) -> list[TableStore]:
-    """A table, or the tables of a view. The planner reports an unknown name.
+def _tables_of(session: CommandSession, name: str, text: str, privileges: list[str], *, only: bool) -> list[TableStore]:
+    """A table with its partitions, or the tables of a view. The planner reports an unknown name.
 
     The role needs one of the privileges on the relation, and the owner of a view needs one on what the view reads.
     """
     store = session.tables.get(name)
     if store is not None:
         session.require_privilege(store.definition, *privileges)
-        return [store]
+        below = () if only else subtree_of(session.dictionary, store.definition)[1:]
+        return [store, *(session.tables[one.name] for one in below)]
     planned = session.plan_query(f"SELECT 1 FROM {text}")
     access, user = planned.dictionary.access, session.settings.current_user
     if not access.is_superuser(user):

@@ -10,6 +10,8 @@ from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, denied, schema_key
+from exdbsql.schema.model.partition_members import index_subtree_of
+from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.search_path import Names, missing_schema
 from exdbsql.schema.model.table import IndexDef
 from exdbsql.schema.types.token_reader import TokenReader
@@ -75,7 +77,13 @@ class NoEffect:
         dictionary, database = names.dictionary, names.path.database
         if self.kind in _RELATION_KINDS:
             name = _stored_name(self.relations[0], names)
-            return [dictionary.indexes[name]] if name in dictionary.indexes else dictionary.indexes_of(name)
+            named = [dictionary.indexes[name]] if name in dictionary.indexes else []
+            if (table := dictionary.tables.get(name)) is not None:
+                return [index for one in subtree_of(dictionary, table) for index in dictionary.indexes_of(one.name)]
+            copies = (
+                copy for one in named for _, copy in index_subtree_of(dictionary, dictionary.table(one.table), name)
+            )
+            return list(filter(None, map(dictionary.indexes.get, copies)))
         if self.kind == "schema":
             return [one for one in dictionary.indexes.values() if split_name(one.name)[:2] == (database, self.schema)]
         every = dictionary.indexes.values() if self.kind == "database" else ()

@@ -32,8 +32,15 @@ from exdbsql.schema.changes.policy_entries import security_of
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.partition_tree import leaves_of
 from exdbsql.schema.model.policy_printer import row_security_sql
-from exdbsql.schema.model.printer import comment_sql, create_sequence_sql, create_table_sql, sequence_owner_sql
+from exdbsql.schema.model.printer import (
+    attachment_sql,
+    comment_sql,
+    create_sequence_sql,
+    create_table_sql,
+    sequence_owner_sql,
+)
 from exdbsql.schema.model.table import Table
 
 
@@ -170,7 +177,12 @@ def _tables(database: CommandDatabase, session: CommandSession) -> Answer:
     tables = sorted(_own_tables(session), key=lambda table: split_name(table.name))
     access, user = session.dictionary.access, session.settings.current_user
     hidden = [name for name in counts if not access.allows(user, ObjectKey("table", name), "SELECT")]
-    counts = {**counts, **dict.fromkeys(hidden)}
+    totals = {
+        t.name: sum(counts.get(leaf.name, 0) for leaf in leaves_of(session.dictionary, t))
+        for t in tables
+        if t.partition_key and t.name in counts
+    }
+    counts = {**counts, **totals, **dict.fromkeys(hidden)}
     return _answer(
         _TABLES,
         [
@@ -194,6 +206,7 @@ def _create_table(dictionary: Dictionary, name: str) -> str:
         [
             *[f"{create_sequence_sql(s)};" for s in apart],
             create_table_sql(table, dictionary.indexes_of(name), owned),
+            *attachment_sql(table),
             *[f"{sequence_owner_sql(s)};" for s in apart],
             *[f"{sql};" for sql in row_security_sql(name, security_of(dictionary, name))],
             *[f"{comment};" for comment in comments],

@@ -6,9 +6,10 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.changes.alter_changes import drop_column, with_table
 from exdbsql.schema.changes.table_changes import release_sequences, views_reading
 from exdbsql.schema.changes.type_rules import indexes_with_type, tables_with_type, views_with_type
+from exdbsql.schema.model.ddl_statements import DropTable
 from exdbsql.schema.model.dependencies import user_type
-from exdbsql.schema.model.expressions import referenced_types
-from exdbsql.schema.model.table import Column
+from exdbsql.schema.model.expressions import referenced_columns, referenced_types
+from exdbsql.schema.model.table import Column, Table
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -23,12 +24,23 @@ def without_uses_of_type(dictionary: "Dictionary", name: str) -> "Dictionary":
         views=dictionary.views.without(views),
         indexes=dictionary.indexes.without(indexes),
     )
+    if keyed := tuple(one for one in tables_with_type(dictionary, name) if _is_in_key(dictionary.table(one), name)):
+        dictionary = dictionary.with_ddl(DropTable(keyed, cascade=True))
     for table_name in tables_with_type(dictionary, name):
         for column in dictionary.table(table_name).columns:
             if dictionary.table(table_name).has_column(column.name) and _is_of_type(column, name):
                 dictionary = drop_column(dictionary, table_name, column.name)
         dictionary = _without_expressions_of(dictionary, table_name, name)
     return dictionary
+
+
+def _is_in_key(table: Table, name: str) -> bool:
+    """Whether the partition key of a table needs a type."""
+    return any(
+        _is_of_type(table.column(column), name) or name in referenced_types(part.expression or "NULL")
+        for part in (table.partition_key.parts if table.partition_key else ())
+        for column in (referenced_columns(part.expression) if part.expression else [part.name])
+    )
 
 
 def _is_of_type(column: Column, name: str) -> bool:

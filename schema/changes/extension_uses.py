@@ -94,7 +94,8 @@ def without_dependents(dictionary: "Dictionary", uses: Iterable[Use]) -> "Dictio
             change = ddl.AttributeChange("drop", member, None, True)
             dictionary = dictionary.with_ddl(ddl.AlterType(owner.name, ddl.ChangeAttributes((change,))))
         elif place == "column" and owner.query is None:
-            dictionary = dictionary.with_ddl(ddl.AlterTable(owner.name, (DropColumn(member, True, True),)))
+            if owner.partition_of is None:  # The root drops the column of its partitions.
+                dictionary = dictionary.with_ddl(ddl.AlterTable(owner.name, (DropColumn(member, True, True),)))
         else:
             dictionary = without_uses(dictionary, [Use(owner, {**_LIKE, "column": "query"}.get(place, place), member)])
     return dictionary

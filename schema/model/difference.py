@@ -96,6 +96,8 @@ def _table_differences(what: str, mine: Table, theirs: Table, sides: Sides) -> l
         lines.append(f"{what}: the column order differs")
     if mine.enforces_references != theirs.enforces_references:
         lines.append(f"{what}: foreign keys are disabled {sides.there if mine.enforces_references else sides.here}")
+    if (mine.partition_key, mine.partition_of) != (theirs.partition_key, theirs.partition_of):
+        lines.append(f"{what}: the partitioning differs")
     if mine.primary_key != theirs.primary_key:
         lines.append(_both(what, f"primary key {_key(mine.primary_key)}", _key(theirs.primary_key), sides))
     lines += _compare(

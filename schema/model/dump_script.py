@@ -16,7 +16,7 @@ from exdbsql.schema.model.extensions import create_extension_sql
 from exdbsql.schema.model.printer import add_foreign_key_sql, check_sql
 from exdbsql.schema.model.routine_printer import routine_name_sql
 from exdbsql.schema.model.routine_script import triggers_sql
-from exdbsql.schema.model.script import dictionary_sql, tables_in_order, views_in_order
+from exdbsql.schema.model.script import deepest_first, dictionary_sql, tables_in_order, views_in_order
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.table import CommentKey, Table, TableKind, View
 from exdbsql.schema.types.domain_types import Domain
@@ -88,7 +88,7 @@ class DumpScript:
                 yield f"REFRESH MATERIALIZED VIEW {shown(view.name)};"
 
     def _remaining_constraints(self) -> Iterator[str]:
-        for declared in self.tables:
+        for declared in deepest_first(self._dictionary, self.tables):
             table = self._dictionary.tables[declared.name]
             for check in table.checks:
                 if check not in declared.checks:

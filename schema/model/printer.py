@@ -12,6 +12,7 @@ from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.domains import create_domain_sql
 from exdbsql.schema.model.expressions import called_function
+from exdbsql.schema.model.partition_printer import bound_sql, key_sql
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.table import (
     Check,
@@ -53,11 +54,22 @@ def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: 
     lines += [_named_exclusion(index) for index in indexes if index.exclusion]
     body = ",\n    ".join(lines)
     parameters = storage_clause(table.storage, table.on_conflict)
+    if table.partition_key is not None:
+        parameters = f" PARTITION BY {key_sql(table.partition_key)}{parameters}"
     statements = [f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){parameters}{ending};"]
     if table.query is not None:
         head = f"CREATE MATERIALIZED VIEW {quote_name(table.name)} (\n    {body}\n)"
         statements = [f"{head}{parameters} AS {table.query};"]
     return "\n".join(statements + [f"{create_index_sql(index)};" for index in indexes if not index.exclusion] + added)
+
+
+def attachment_sql(table: Table) -> list[str]:
+    """For a partition, the statement that attaches the result of `create_table_sql`."""
+    if (place := table.partition_of) is None:
+        return []
+    return [
+        f"ALTER TABLE {quote_name(place.parent)} ATTACH PARTITION {quote_name(table.name)} {bound_sql(place.bound)};"
+    ]
 
 
 def storage_clause(storage: StorageOption, on_conflict: ConflictPolicy = NO_POLICY) -> str:

@@ -105,8 +105,8 @@ def routine_comment_sql(routine: Routine) -> list[str]:
     ]
 
 
-def trigger_sql(trigger: Trigger) -> Iterator[str]:
-    """CREATE TRIGGER, and the statements for its state and its comment."""
+def trigger_sql(trigger: Trigger, *, only: bool = False) -> Iterator[str]:
+    """CREATE TRIGGER, and the statements for its state and its comment. `only` spares the partitions."""
     name, relation = quote_name(trigger.name), quote_name(trigger.relation)
     of_columns = f" OF {quote_names(trigger.columns)}" * bool(trigger.columns)
     events = " OR ".join(event + of_columns * (event == "UPDATE") for event in trigger.events)
@@ -124,11 +124,12 @@ def trigger_sql(trigger: Trigger) -> Iterator[str]:
     yield " ".join(filter(None, parts))
     if trigger.firing != "origin":
         verb = "DISABLE" if trigger.firing == "disabled" else f"ENABLE {trigger.firing.upper()}"
-        yield f"ALTER TABLE {relation} {verb} TRIGGER {name}"
+        yield f"ALTER TABLE {'ONLY ' * only}{relation} {verb} TRIGGER {name}"
     if trigger.comment is not None:
         yield f"COMMENT ON TRIGGER {name} ON {relation} IS {quoted_body(trigger.comment)}"
 
 
 def unenforced_references_sql(table: Table) -> list[str]:
     """DISABLE TRIGGER ALL, if it is in force. It must precede the table's triggers."""
-    return [f"ALTER TABLE {quote_name(table.name)} DISABLE TRIGGER ALL"] * (not table.enforces_references)
+    only = "ONLY " * (table.partition_key is not None)
+    return [f"ALTER TABLE {only}{quote_name(table.name)} DISABLE TRIGGER ALL"] * (not table.enforces_references)

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from exdbsql.schema.model.dependencies import structural_terms, textual_terms
 from exdbsql.schema.model.lookups import Term
-from exdbsql.schema.model.policy_printer import row_security_sql
+from exdbsql.schema.model.partition_members import row_triggers
 from exdbsql.schema.model.routine_printer import (
     create_routine_sql,
     routine_comment_sql,
@@ -86,6 +86,15 @@ def _in_order(needs: list[set[int]], routines: int) -> Iterator[int]:
 def triggers_sql(dictionary: "Dictionary") -> list[str]:
     """The statements for all triggers and policies, and for the tables whose foreign keys are disabled."""
     found = [sql for _, table in sorted(dictionary.tables.items()) for sql in unenforced_references_sql(table)]
-    found += [sql for _, group in sorted(dictionary.triggers.items()) for one in group for sql in trigger_sql(one)]
-    found += [sql for entry in sorted(dictionary.policies.items()) for sql in row_security_sql(*entry)]
+    of_copies: list[str] = []
+    for name, group in sorted(dictionary.triggers.items()):
+        table = dictionary.tables.get(name)
+        copied = row_triggers(dictionary, table.partition_of.parent) if table and table.partition_of else {}
+        for trigger in group:
+            create, *changes = trigger_sql(trigger, only=table is not None and table.partition_key is not None)
+            if trigger.name in copied:
+                of_copies += changes
+            else:
+                found += [create, *changes]
+    found += of_copies
     return [f"{sql};" for sql in found]

@@ -5,15 +5,17 @@ comments. A table follows the tables that it references. Foreign keys that close
 :mod:`exdbsql.schema.model.routine_script` places the routines.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, stored_schema
 from exdbsql.schema.model.extensions import create_extension_sql
+from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.printer import (
     add_foreign_key_sql,
+    attachment_sql,
     comment_sql,
     create_sequence_sql,
     create_table_sql,
@@ -60,6 +62,7 @@ def dictionary_sql(dictionary: "Dictionary", *, with_triggers: bool = True) -> l
         else:
             items.append(Item(f"{create_view_sql(view)};", "views", view.name))
     script = _namespaces_sql(dictionary) + with_routines_sql(dictionary, items)
+    script += [sql for table in deepest_first(dictionary, ordered) for sql in attachment_sql(table)]
     script += triggers_sql(dictionary) if with_triggers else ()
     comments = sorted(dictionary.comments.items(), key=lambda item: (item[0].kind, item[0].name, item[0].part))
     return script + [f"{comment_sql(key, text)};" for key, text in comments]
@@ -89,15 +92,19 @@ def _namespaces_sql(dictionary: "Dictionary") -> list[str]:
     return script + [sql for _, one in sorted(dictionary.extensions.items()) for sql in create_extension_sql(one)]
 
 
+def deepest_first(dictionary: "Dictionary", tables: Iterable[Table]) -> list[Table]:
+    """The tables in their order, except that partitions precede their parents."""
+    return sorted(tables, key=lambda table: -len(ancestors_of(dictionary, table)))
+
+
 def tables_in_order(tables: Mapping[str, Table]) -> tuple[list[Table], list[tuple[str, ForeignKey]]]:
     """Parents before children, else by name; and the foreign keys that had to be taken out of rings."""
     waiting = dict(sorted(tables.items()))
     ordered: list[Table] = []
     later: list[tuple[str, ForeignKey]] = []
     while waiting:
-        name = next(
-            (n for n, t in waiting.items() if not _missing_parents(t, waiting) and _has_types(t, waiting)), None
-        )
+        ready = (n for n, t in waiting.items() if not _missing_parents(t, waiting) and _has_types(t, waiting))
+        name = next((one for one in ready if not _awaits_partitions(waiting[one], waiting)), None)
         if name is None:  # a ring: the first table leaves out what cannot be there yet
             name, table = next(item for item in waiting.items() if _has_types(item[1], waiting))
             missing = _missing_parents(table, waiting)
@@ -105,6 +112,12 @@ def tables_in_order(tables: Mapping[str, Table]) -> tuple[list[Table], list[tupl
             waiting[name] = replace(table, foreign_keys=tuple(k for k in table.foreign_keys if k.parent not in missing))
         ordered.append(waiting.pop(name))
     return ordered, later
+
+
+def _awaits_partitions(table: Table, waiting: Mapping[str, Table]) -> bool:
+    """The rows of the partitions must be loaded before those that reference the table."""
+    places = (one.partition_of for one in waiting.values())
+    return table.partition_key is not None and any(place and place.parent == table.name for place in places)
 
 
 def _missing_parents(table: Table, waiting: Mapping[str, Table]) -> set[str]:

@@ -100,7 +100,7 @@ _ROLES = _Kind(
 _PRIVILEGES = _Kind(
     "relation",
     f"SELECT {_SHOWN} AS relation, pg_get_userbyid(relowner) AS owner, array_to_string(relacl, ', ') AS privileges "
-    f"FROM {_RELATIONS} WHERE relkind NOT IN ('i', 'c') AND {_IS_USERS} ORDER BY 1",
+    f"FROM {_RELATIONS} WHERE relkind NOT IN ('i', 'I', 'c') AND {_IS_USERS} ORDER BY 1",
 )
 _COMPOSITES = f"SELECT {_SHOWN} AS type FROM {_RELATIONS} WHERE relkind = 'c' ORDER BY 1"
 _KINDS = (_TABLES, _VIEWS, _SEQUENCES, _INDEXES)
@@ -120,6 +120,10 @@ WHERE conrelid = CAST(:relation AS regclass) ORDER BY conname"""
 _REFERENCES_TO = """
 SELECT CAST(CAST(conrelid AS regclass) AS text), conname, pg_get_constraintdef(oid) FROM pg_constraint
 WHERE contype = 'f' AND confrelid = CAST(:relation AS regclass) ORDER BY 1, 2"""
+_PARTITION_KEY_OF = "SELECT pg_get_partkeydef(CAST(:relation AS regclass))"
+_BOUNDS_OF = """
+SELECT CAST(CAST({} AS regclass) AS text), pg_get_expr(relpartbound, oid) FROM pg_inherits JOIN pg_class ON oid = inhrelid
+WHERE {} = CAST(:relation AS regclass) ORDER BY 1"""
 _TRIGGERS_OF = """
 SELECT tgname, pg_get_triggerdef(oid, true), tgenabled FROM pg_trigger
 WHERE tgrelid = CAST(:relation AS regclass) AND NOT tgisinternal ORDER BY 1"""
@@ -274,7 +278,7 @@ def _names(result: Result, what: str) -> list[str]:
 def _matching(context: Context, names: list[str], pattern: str) -> list[str]:
     """The listed names that fit a pattern, which may name a schema."""
     places = context.link.execute(_PLACES).rows if _QUALIFIED.fullmatch(pattern) else ()
-    found = {own if kind == "i" else shown for shown, schema, own, kind in places if fits_in(pattern, schema, own)}
+    found = {own if kind in "iI" else shown for shown, schema, own, kind in places if fits_in(pattern, schema, own)}
     return [name for name in names if name in found or _fits(pattern, name)]
 
 
@@ -351,7 +355,7 @@ def _below_view(context: Context, name: str) -> list[str]:
 
 
 def _below_table(context: Context, name: str) -> list[str]:
-    """What psql writes under a table: keys, indexes, checks, and the foreign keys in both directions."""
+    """What psql writes under a table: keys, indexes, checks, the foreign keys in both directions, and partitions."""
     constraints = _ask(context, _CONSTRAINTS_OF, name)
     keys = {constraint: definition for constraint, kind, definition in constraints if kind in "pux"}
     indexes = sorted(_ask(context, _INDEXES_OF, name), key=lambda row: _order(keys.get(row[0])))
@@ -360,6 +364,9 @@ def _below_table(context: Context, name: str) -> list[str]:
         "Checks:": [f'"{constraint}" {text}' for constraint, kind, text in constraints if kind == "c"],
         "Foreign keys:": [f'"{constraint}" {text}' for constraint, kind, text in constraints if kind == "f"],
         "Referenced by:": [f'table {table} "{key}" {text}' for table, key, text in _ask(context, _REFERENCES_TO, name)],
+        "Partition of:": [" ".join(row) for row in _ask(context, _BOUNDS_OF.format("inhparent", "inhrelid"), name)],
+        "Partition key:": [key for (key,) in _ask(context, _PARTITION_KEY_OF, name) if key],
+        "Partitions:": [" ".join(row) for row in _ask(context, _BOUNDS_OF.format("inhrelid", "inhparent"), name)],
     }
     return _section_lines(sections)
 

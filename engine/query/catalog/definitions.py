@@ -96,6 +96,8 @@ def index_sql(source: CatalogSource, index: IndexDef, pretty: bool = False) -> s
         for part in index.columns
     ]
     table = source.names.shown(index.table) if pretty else source.names.qualified(index.table)
+    if source.dictionary.tables[index.table].partition_key is not None:
+        table = f"ONLY {table}"
     name = quote_name(bare_name(index.name))
     text = f"CREATE {'UNIQUE ' * index.unique}INDEX {name} ON {table} USING {quote_name(index.method)} ({', '.join(parts)})"
     if index.include:

@@ -1,10 +1,11 @@
 """Builds the tables of ``pg_catalog`` that describe relations, columns, indexes and constraints."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog import oids, roles, sizes
+from exdbsql.engine.query.catalog import oids, partitions, roles, sizes
 from exdbsql.engine.query.catalog.definitions import called_name, column_expression, constraints, domain_constraints
 from exdbsql.engine.query.catalog.exclusions import exclusions, operator_oids
 from exdbsql.engine.query.catalog.index_methods import class_of_part
@@ -16,6 +17,7 @@ from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.changes.policy_entries import security_of
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
+from exdbsql.schema.model.partition_tree import default_partition, is_valid_index, key_as_index
 from exdbsql.schema.model.table import Check, Column, CommentKey, Identity, IndexDef, Table, UniqueKey
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
 from exdbsql.schema.values.array import Array
@@ -58,13 +60,14 @@ def pg_class(source: CatalogSource) -> Rows:
         yield _class_row(source, key, name, "r" if table.query is None else "m", len(table.columns)) | row(
             relhasindex=bool(indexes), relchecks=len(table.checks), relispopulated=table.is_populated,
             **_storage(name),
-        )  # fmt: skip
+        ) | partitions.table_columns(source, table)  # fmt: skip
         for index in indexes:
             yield _class_row(source, key, index.name, "i", len(index.columns) + len(index.include)) | row(
                 relam=oids.method_oid(index.method),
                 reloptions=array(map("=".join, index.options)) or None,
                 reltuples=partial(sizes.row_count, name, index),
                 relpages=partial(sizes.page_count, name, index),
+                **partitions.index_columns(source, table, index.name),
             )
     for name in source.views:
         options = array(f"{option}=true" for view, option in sorted(source.access.view_options) if view == name)
@@ -107,6 +110,7 @@ def _columns(source: CatalogSource, name: str) -> Iterable[Column]:
 def pg_attribute(source: CatalogSource) -> Rows:
     """The rows of ``pg_attribute``."""
     for oid, name in source.relations.items():
+        is_partition = name in source.tables and source.tables[name].partition_of is not None
         for number, column in enumerate(_columns(source, name), 1):
             t = type_row(source, source.oid_of.type(column.domain or column.type))
             yield row(
@@ -116,7 +120,7 @@ def pg_attribute(source: CatalogSource) -> Rows:
                 attalign=t["typalign"], attstorage=t["typstorage"], attcompression="",
                 attnotnull=is_required(source.tables.get(name), column),
                 atthasdef=bool(column.default or column.generated), attidentity=_IDENTITIES[column.identity],
-                attgenerated="s" if column.generated else "", attislocal=True,
+                attgenerated="s" if column.generated else "", attislocal=not is_partition, attinhcount=int(is_partition),
                 attcollation=oids.collation_oid(column.collation) if column.collation else t["typcollation"],
             )  # fmt: skip
 
@@ -140,13 +144,30 @@ def pg_index(source: CatalogSource) -> Rows:
             indnkeyatts=len(types), indisunique=index.unique, indnullsnotdistinct=index.nulls_not_distinct,
             indisprimary=key is not None and key == table.declared_primary_key,
             indisexclusion=index.exclusion is not None, indimmediate=not (key or index.as_key()).deferrable,
-            indisvalid=True, indisready=True, indislive=True,
+            indisvalid=is_valid_index(source.dictionary, table, name), indisready=True, indislive=True,
             indkey=_numbers(table, index.column_names + index.include),
             indcollation=array(map(_collation, _index_columns(source, index)[: len(types)])),
             indclass=array(map(partial(class_of_part, index), index.columns, types)),
             indoption=array(part.descending + 2 * (part.descending != part.nulls_swapped) for part in index.columns),
             indexprs=", ".join(part.expression for part in index.columns if part.expression) or None,
             indpred=index.where,
+        )  # fmt: skip
+
+
+def pg_partitioned_table(source: CatalogSource) -> Rows:
+    """The rows of ``pg_partitioned_table``."""
+    for name, table in source.tables.items():
+        if (key := table.partition_key) is None:
+            continue
+        index, default = key_as_index(table), default_partition(source.dictionary, table)
+        index = replace(index, method="hash" if key.strategy == "hash" else "btree")
+        parts = list(zip(key.parts, index.columns, _index_columns(source, index), strict=True))
+        yield row(
+            partrelid=source.oid_of.relation(name), partstrat=key.strategy[0], partnatts=len(parts),
+            partdefid=source.oid_of.relation(default.name) if default else 0, partattrs=_numbers(table, index.column_names),
+            partclass=array(class_of_part(index, replace(i, operator_class=p.operator_class), c.type) for p, i, c in parts),
+            partcollation=array(_collation(replace(c, collation=p.collation or c.collation)) for p, _, c in parts),
+            partexprs=", ".join(part.expression for part in key.parts if part.expression) or None,
         )  # fmt: skip
 
 
@@ -190,6 +211,7 @@ def pg_constraint(source: CatalogSource) -> Rows:
         )  # fmt: skip
     for oid, table, one in constraints(source):
         common = _constraint_row(source, oid, table.name, one.name) | row(conrelid=source.oid_of.relation(table.name))
+        common |= partitions.constraint_columns(source, table, one)
         if isinstance(one, Check):
             columns = _numbers(table, referenced_columns(one.expression))
             yield common | row(convalidated=one.is_valid, conkey=columns, conbin=one.expression)

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.partitions import parent_trigger
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.schema.base.identifiers import quote_name, quote_names, quote_text
@@ -119,5 +120,5 @@ def pg_trigger(source: CatalogSource) -> Rows:
             tgconstrindid=source.oid_of.relation(index.name) if index else 0, tgconstraint=constraint,
             tgdeferrable=one.is_deferrable, tginitdeferred=one.is_initially_deferred, tgnargs=len(one.arguments),
             tgattr=array(column_numbers(source, one)), tgargs="".join(f"{text}\0" for text in one.arguments).encode(),
-            tgqual=one.condition, tgoldtable=one.old_table, tgnewtable=one.new_table,
+            tgqual=one.condition, tgoldtable=one.old_table, tgnewtable=one.new_table, tgparentid=parent_trigger(source, one),
         )  # fmt: skip

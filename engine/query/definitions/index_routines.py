@@ -21,6 +21,8 @@ from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import mentioned_extensions
 from exdbsql.schema.model.named_routines import named_objects, routine_texts
+from exdbsql.schema.model.partition_changes import PARTITIONED
+from exdbsql.schema.model.partition_tree import key_as_index
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.model.table_rules import index_expressions
@@ -63,6 +65,7 @@ def check_routines_kept(before: Dictionary, made: Dictionary) -> None:
     is_same = before.routines is made.routines and before.types is made.types and not dropped
     if not (before.routines or made.routines) or is_same:
         return
+    _check_partition_keys(before, made, dropped)
     for name in sorted(before.references.keys(("indexed calls", ""), "indexes")):
         index = before.indexes[name]
         called = [term[1] for term in before.terms_of("indexes", name) if term[0] == "routine"]
@@ -77,6 +80,15 @@ def check_routines_kept(before: Dictionary, made: Dictionary) -> None:
                 detail="Every node computes the keys of the index with the function.",
                 hint="Drop the index first, and create it again afterwards.",
             )
+
+
+def _check_partition_keys(before: Dictionary, made: Dictionary, extensions: set[str]) -> None:
+    """Another result would leave rows in the wrong partition."""
+    for name in sorted(before.structure.keys(PARTITIONED, "tables")):
+        key, table = key_as_index(before.tables[name]), made.tables.get(name)
+        is_kept = table is not None and table.partition_key == before.tables[name].partition_key
+        if is_kept and _state(before, key, extensions) != _state(made, key, extensions):
+            raise NotSupportedError(f'cannot change a function or type that the partition key of "{name}" uses')
 
 
 def _state(dictionary: Dictionary, index: IndexDef, extensions: set[str]) -> tuple[object, ...]:

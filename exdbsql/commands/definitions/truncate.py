@@ -18,6 +18,8 @@ from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterSequence
+from exdbsql.schema.model.partition_references import keys_to_rows
+from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE, WRONG_OBJECT_TYPE
@@ -33,17 +35,21 @@ def truncate(session: CommandSession, database: CommandDatabase, statement: Trun
     """
     tables = session.tables
     stores: dict[TableStore, None] = {}
-    for name in statement.tables:
+    for name, only in zip(statement.tables, statement.only, strict=True):
         store = tables.get(name)
         if store is None and name not in session.dictionary.relation_names():
             hint = did_you_mean(name, tables)
             raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE, hint=hint)
         if store is None or store.definition.query is not None:
             raise ProgrammingError(f'"{name}" is not a table', sqlstate=WRONG_OBJECT_TYPE)
-        stores[store] = None
+        if only and store.definition.partition_key is not None:
+            raise ProgrammingError("cannot truncate only a partitioned table", sqlstate=WRONG_OBJECT_TYPE)
+        stores |= dict.fromkeys(tables[one.name] for one in subtree_of(session.dictionary, store.definition))
+    partitions = {store.name for store in stores}.difference(statement.tables)
     _add_referring(stores, session, cascade=statement.cascade)
     for store in stores:
-        session.require_privilege(store.definition, "TRUNCATE")
+        if store.name not in partitions:
+            session.require_privilege(store.definition, "TRUNCATE")
     is_replicated = any(store.kind is TableKind.REPLICATED for store in stores)
     if is_replicated and session.coordination.waits:
         database.require_quorum()
@@ -90,7 +96,7 @@ def _add_referring(stores: dict[TableStore, None], session: CommandSession, *, c
     waiting = list(stores)
     while waiting:
         parent = waiting.pop()
-        for table, _ in session.dictionary.referencing(parent.name):
+        for table, _ in keys_to_rows(session.dictionary, parent.name):
             child = session.tables[table.name]
             if child in stores:
                 continue

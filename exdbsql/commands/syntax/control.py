@@ -173,12 +173,13 @@ class SetConstraints:
 
 @dataclass(frozen=True, slots=True)
 class Truncate:
-    """TRUNCATE, with its RESTART IDENTITY and CASCADE options."""
+    """TRUNCATE, with its RESTART IDENTITY and CASCADE options. `only` tells which tables have ONLY."""
 
     tables: tuple[str, ...]
     restart: bool
     cascade: bool
     parts: tuple[tuple[str, ...], ...]
+    only: tuple[bool, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -223,12 +224,13 @@ class Show:
 
 @dataclass(frozen=True, slots=True)
 class LockTables:
-    """LOCK TABLE. Each table has its name and the text that spells it."""
+    """LOCK TABLE. Each table has its name and the text that spells it. `only` tells which have ONLY."""
 
     tables: tuple[tuple[str, str], ...]
     mode: int
     waits: bool
     parts: tuple[tuple[str, ...], ...]
+    only: tuple[bool, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -447,7 +449,9 @@ def _discard(reader: TokenReader) -> Control:
 def _lock(reader: TokenReader) -> Control:
     reader.accept("table")
     tables: list[tuple[tuple[str, ...], str]] = []
+    only = []
     while not tables or reader.accept_symbol(","):
+        only.append(reader.next_is("only"))
         tables.append(_table_and_text(reader))
     mode = ACCESS_EXCLUSIVE_LOCK
     if reader.accept("in"):
@@ -455,7 +459,7 @@ def _lock(reader: TokenReader) -> Control:
         if not mode:
             raise reader.syntax_error(expected="a lock mode, such as SHARE MODE")
     named = tuple((".".join(parts), text) for parts, text in tables)
-    return LockTables(named, mode, not reader.accept("nowait"), tuple(parts for parts, _ in tables))
+    return LockTables(named, mode, not reader.accept("nowait"), tuple(parts for parts, _ in tables), tuple(only))
 
 
 def _listen(reader: TokenReader) -> Control:
@@ -486,7 +490,9 @@ def _set_constraints(reader: TokenReader) -> Control:
 def _truncate(reader: TokenReader) -> Control:
     reader.accept("table")
     tables: list[tuple[str, ...]] = []
+    only = []
     while not tables or reader.accept_symbol(","):
+        only.append(reader.next_is("only"))
         tables.append(_table_and_text(reader)[0])
     restart = reader.accept("restart", "identity")
     if not restart:
@@ -494,11 +500,11 @@ def _truncate(reader: TokenReader) -> Control:
     cascade = reader.accept("cascade")
     if not cascade:
         reader.accept("restrict")
-    return Truncate(tuple(map(".".join, tables)), restart, cascade, tuple(tables))
+    return Truncate(tuple(map(".".join, tables)), restart, cascade, tuple(tables), tuple(only))
 
 
 def _table_and_text(reader: TokenReader) -> tuple[tuple[str, ...], str]:
-    """The name of a table and its text. ONLY and ``*`` have no effect, because there is no inheritance."""
+    """The name of a table and its text, without ONLY or ``*``."""
     in_parentheses = reader.accept("only") and reader.accept_symbol("(")
     start = reader.offset
     found = reader.dotted_name("the name of a table"), reader.slice(start, reader.previous_end())

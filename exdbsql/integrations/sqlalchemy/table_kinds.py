@@ -12,7 +12,7 @@ _NODE_LOCAL: Final = ("local", "distributed")
 _SHOWN_NAMES: Final = """
 SELECT relname, CASE WHEN pg_table_is_visible(c.oid) THEN relname ELSE nspname || '.' || relname END
 FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace
-WHERE relkind = 'r' AND coalesce(nspname = $1, pg_table_is_visible(c.oid))
+WHERE relkind IN ('r', 'p') AND coalesce(nspname = $1, pg_table_is_visible(c.oid))
 """
 
 
