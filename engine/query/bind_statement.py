@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from exdbsql.engine.query.binder.changes.dml import ChangeBinder
 from exdbsql.engine.query.binder.changes.merge import bind_merge
+from exdbsql.engine.query.binder.policies import secured_change
 from exdbsql.engine.query.binder.queries.limits import without_needless_limit
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.with_clause import CommonTables
@@ -114,19 +115,20 @@ def _flattened(part: Part, context: StatementContext, statistics: DatabaseStatis
 
 def _change(node: syntax.Change, queries: QueryBinder) -> Change:
     context, assigned = queries.context, None
+    binder = ChangeBinder(queries, node, None if isinstance(node, syntax.Merge) else type(node).__name__.upper())
     change: Change
     if isinstance(node, syntax.Delete):
-        return ChangeBinder(queries, node, "DELETE").delete(node)
-    if isinstance(node, syntax.Insert):
-        change = ChangeBinder(queries, node, "INSERT").insert(node)
+        change = binder.delete(node)
+    elif isinstance(node, syntax.Insert):
+        change = binder.insert(node)
     elif isinstance(node, syntax.Update):
-        binder = ChangeBinder(queries, node, "UPDATE")
         change, assigned = binder.update(node), binder.assigned(node.assignments)
     else:
         assert isinstance(node, syntax.Merge)
-        change = bind_merge(ChangeBinder(queries, node, None), node)
-    context.requirements += index_requirements(context.dictionary, change.row.table, assigned)
-    return change
+        change = bind_merge(binder, node)
+    if not isinstance(node, syntax.Delete):
+        context.requirements += index_requirements(context.dictionary, change.row.table, assigned)
+    return secured_change(queries, change, binder.target, binder.views.role, is_read=binder.views.is_read)
 
 
 def _optimised(change: Change, statistics: DatabaseStatistics) -> Change:

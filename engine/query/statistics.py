@@ -182,12 +182,19 @@ class DatabaseStatistics:
         assert index is not None
         compiled = partial(questions.entry_count, index, span)
         typical, classes = partial(_typical_count, index, span), FINE_CLASSES if is_small else COUNT_CLASSES
+        if self._is_concealed(table):
+            return typical() if is_known_early(questions.operands(span)) else None
         return self._estimate((table, span, is_small), questions.operands(span), compiled, typical, classes)
 
     def looked_up(self, scan: Scan, column: Column) -> Expr | None:
         """See `Statistics.looked_up`."""
         known = tuple(one for one in (*scan.ensured, *scan.filters) if is_known_early(one, scan.rel))
-        if not known or self.tree(scan.table) or column.index >= len(self.table(scan.table).columns):
+        if (
+            not known
+            or self.tree(scan.table)
+            or self._is_concealed(scan.table)
+            or column.index >= len(self.table(scan.table).columns)
+        ):
             return None
         store = self.database.tables[scan.table]
         for path in access_paths.paths(replace(scan, filters=known, access=None, ensured=()), self):
@@ -198,6 +205,13 @@ class DatabaseStatistics:
                 names = (("look_up", questions.ColumnLookup(index, column.index)),)
                 return Call(column.type, True, "look_up", template, access.key, names=names)
         return None
+
+    def _is_concealed(self, table: str) -> bool:
+        """Whether a table may have hidden rows. Neither its estimates nor its plans may then depend on given values."""
+        if self.context is None or not self.context.concealed:
+            return False
+        above = self.database.dictionary.tables[table].partition_of
+        return table in self.context.concealed or (above is not None and self._is_concealed(above.parent))
 
     def _has_large_table(self) -> bool:
         return self.context is not None and any(self.row_count(name) >= SMALL_TABLE for name in self.context.tables)
@@ -344,7 +358,7 @@ class DatabaseStatistics:
 
     def share_of_range(self, scan: Scan, conditions: tuple[Expr, ...]) -> float:
         """The selectivity of bounds or a LIKE pattern on one column."""
-        can_be_tried = all(self._is_testable(condition, scan.rel) for condition in conditions)
+        can_be_tried = all(self._is_testable(condition, scan) for condition in conditions)
         if can_be_tried and len(self._sample(scan.table)) >= _SMALL_TABLE:
             return self.share(replace(scan, filters=conditions))
         is_narrow = len(conditions) > 1 or not isinstance(conditions[0], Compare)
@@ -391,14 +405,15 @@ class DatabaseStatistics:
 
     def _estimate_share(self, scan: Scan, filters: Sequence[Expr]) -> float:
         share, testable = 1.0, []
-        self._sampled.append((scan, tuple(filters)))
+        if not self._is_concealed(scan.table):
+            self._sampled.append((scan, tuple(filters)))
         for condition in filters:
             equal = _equal_column(condition, scan.rel)
             if equal is not None and self._has_index(scan.table, equal):
                 share /= self.distinct(scan.table, equal)
             elif is_searchable(scan, condition, self):
                 share *= self._share_of_search(scan, condition)
-            elif self._is_testable(condition, scan.rel):
+            elif self._is_testable(condition, scan):
                 testable.append(condition)
             elif equal is not None:
                 share /= self.distinct(scan.table, equal)
@@ -415,7 +430,7 @@ class DatabaseStatistics:
 
     def _share_of_search(self, scan: Scan, condition: Expr) -> float:
         size = len(self._sample(scan.table))
-        if size < _SMALL_TABLE or not self._is_testable(condition, scan.rel):
+        if size < _SMALL_TABLE or not self._is_testable(condition, scan):
             return SEARCH_SHARE
         share = self._tested(scan, [condition])
         return share if share * size > 1.5 and share != _DEFAULT_SHARE else SEARCH_SHARE
@@ -426,9 +441,9 @@ class DatabaseStatistics:
             i.positions == (position,) for i in store.indexes.values()
         )
 
-    def _is_testable(self, condition: Expr, rel: int) -> bool:
+    def _is_testable(self, condition: Expr, scan: Scan) -> bool:
         """Whether the sample can tell: the condition speaks of this table alone, and of values that are known."""
-        return is_known_early(condition, rel) and self._are_known(condition)
+        return is_known_early(condition, scan.rel) and self._are_known(condition) and not self._is_concealed(scan.table)
 
     def ask_samples(self, parts: Any) -> None:
         """Repeat the test of each sampled filter in each execution, if a join's plan scans a large table anyway."""

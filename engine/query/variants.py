@@ -136,8 +136,10 @@ class Variants:
         variant = self.choose(txn, values)
         return (variant.spooling.get() or variant.call)(txn, values)
 
-    def read(self, bind: Callable[..., Any], literals: Any, parameters: Any, snapshot: int, own: Any) -> Any:
-        """Run the fast path of a known variant, or return None. It has no session, so it never plans."""
+    def read(
+        self, bind: Callable[..., Any], literals: Any, parameters: Any, snapshot: int, own: Any, session: Any
+    ) -> Any:
+        """Run the fast path of a known variant, or return None. It has no transaction, so it never plans."""
         if not self._may_read or (values := bind(literals, parameters)) is None:
             return None
         node: Any = self._root
@@ -148,7 +150,7 @@ class Variants:
         if (read := node.read.get()) is None:
             self._may_read = any(variant.read.get() for variant in self.plans)
             return None
-        return read(literals, parameters, snapshot, own)
+        return read(literals, parameters, snapshot, own, session)
 
     def choose(self, txn: Any, values: tuple[Any, ...]) -> Variant:
         """The variant for an execution."""

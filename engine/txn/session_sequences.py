@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+_MOST_CONSTANTS: Final = 1024
+
 _UUIDS: Final = 0
 """In the place of a sequence's id, which is never 0: what gen_random_uuid gave."""
 
@@ -81,7 +83,7 @@ class SessionValues:
 
     Attributes:
         by_id: the last value of each sequence.
-        constants: by the function that computes them, values that last until a setting or a role changes.
+        constants: the values of `keep_constants`, by key. They last until a setting or a role changes.
         is_copy: whether this is a result of `again`.
         current_user, session_user: the roles of the session.
         is_replica: whether ``session_replication_role`` is ``replica``.
@@ -206,6 +208,14 @@ class SessionValues:
         """Follow uncommitted sequences to their new ids."""
         self.by_id.update({new: self.by_id.pop(old) for old, new in ids.items() if old in self.by_id})
         self.last, self.last_copy = self.last and ids.get(self.last, self.last), None
+
+    def keep_constants(self, key: object, values: tuple[Any, ...]) -> tuple[Any, ...]:
+        """Remember and return values that depend only on the roles and the custom settings."""
+        if len(self.constants) >= _MOST_CONSTANTS:
+            self.constants.clear()
+        if not self.is_copy:  # Nothing tells a copy that its settings have changed.
+            self.constants[key] = values
+        return values
 
     def settings_changed(self) -> None:
         """The next copy must have the new settings."""

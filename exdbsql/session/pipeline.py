@@ -212,14 +212,14 @@ class Pipeline:
         transaction = block.transaction
         if transaction is not None:
             rows = (
-                read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
+                read(planned.literals, parameters, transaction.snapshot, transaction.by_table, block.given_values)
                 if transaction.is_plain
                 else None
             )
             if transaction.log and rows is not None:
                 log_read(transaction, planned, parameters, rows)
         elif block.autocommitting:
-            rows = read(planned.literals, parameters, self._engine.head[0], ())
+            rows = read(planned.literals, parameters, self._engine.head[0], (), block.given_values)
             if self._locks.active and rows is not None:
                 self._locks.end()
         else:

@@ -105,10 +105,11 @@ class SessionPlans:
             self.choose_catalog()
 
     def follow_path(self) -> None:
-        """Apply the setting `search_path`."""
+        """Apply the settings `search_path` and `row_security`."""
         schemas = split_identifiers(self._settings.get("search_path"), ",")
-        if schemas != self.path.schemas:
-            self.use_path(self.path._replace(schemas=schemas))
+        row_security = self._settings.get("row_security") == "on"
+        if schemas != self.path.schemas or row_security != self.path.row_security:
+            self.use_path(self.path._replace(schemas=schemas, row_security=row_security))
 
     def use_path(self, path: SearchPath) -> None:
         """Plan the next statements for a database and search path."""
@@ -150,6 +151,7 @@ class SessionPlans:
     def _follow_identity(self) -> None:
         values = self._block.given_values
         values.current_user, values.session_user = self._settings.current_user, self._settings.session_user
+        values.constants.clear()
         self.use_path(self.path._replace(user=values.current_user))
 
     def choose_catalog(self) -> None:

@@ -1,6 +1,6 @@
 """Parses ALTER TABLE. Checks that need the current definition of the table are in `schema.changes`.
 
-Schemas, rules, row-level security and inheritance raise an error that names the feature.
+Schemas, rules and inheritance raise an error that names the feature.
 """
 
 from dataclasses import replace
@@ -11,6 +11,7 @@ from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
 from exdbsql.schema.ddl.foreign_keys import read_timing
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_table_name
 from exdbsql.schema.ddl.partitions import read_partition_action
+from exdbsql.schema.ddl.policies import read_row_security
 from exdbsql.schema.ddl.sequences import read_identity_changes, read_identity_kind, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_setting, read_collation, read_table_setting
 from exdbsql.schema.ddl.table import constraints_of, read_column
@@ -98,6 +99,8 @@ def _read_action(reader: TokenReader, table: str) -> AlterAction:
         return ValidateConstraint(reader.name("a constraint name"))
     if firing := read_firing(reader):
         return firing
+    if switch := read_row_security(reader):
+        return switch
     if setting := read_table_setting(reader):
         return setting
     if token is None:

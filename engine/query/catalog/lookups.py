@@ -27,6 +27,7 @@ from exdbsql.schema.catalogs.declarations import (
     system_row_types,
 )
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.model.row_security import is_restricted
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.values.array import Array
 
@@ -203,6 +204,10 @@ class Lookups(ObjectNames):
     def pg_indexam_has_property(self, method: int, name: str) -> bool | None:
         """A property of an index method, such as ``can_order``."""
         return index_properties.OF_METHOD.get(name.lower()) if method == oids.BTREE else None
+
+    def row_security_active(self, relation: int | str) -> bool:
+        """Whether the policies of a table apply to the current role."""
+        return is_restricted(self._source.dictionary, self.relation(relation), self._source.role)
 
     def pg_table_size(self, transaction: Any, relation: int | str) -> int | None:
         """The estimated memory of a table's rows or of an index on this node, in bytes."""

@@ -3,13 +3,14 @@
 Parameter binding and transaction setup dominate the cost of such a query. The fast path replaces them with one
 function. None selects the general path, which also reports all errors.
 
-    read(literals, parameters, snapshot, own) -> rows or None
+    read(literals, parameters, snapshot, own, session) -> rows or None
 
 The function follows the protocol of :mod:`exdbsql.engine.mvcc.table`: it reads the newest rows with atomic calls and
 checks `changed_at` *afterwards*. It returns the rows visible to `snapshot`. The snapshot need not be registered,
 because older versions are never read. `own` has the caller's write buffers by table. The caller must not track reads.
 
-The rows may be joined by key, sorted and aggregated. Expressions must have no effects and use no session settings.
+The rows may be joined by key, sorted and aggregated. Expressions must have no effects and read the session only
+as `session_constants` allows.
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from exdbsql.engine.query.codegen.brief_reads import reads_few_rows
 from exdbsql.engine.query.codegen.harmless import HARMLESS, is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.codegen.session_constants import with_session_constants
 from exdbsql.engine.query.codegen.short_scans import NotShort, ShortScanCompiler
 from exdbsql.engine.query.functions.signatures import is_extension_type
 from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Column, Exists, Expr, Param, ScalarSubquery
@@ -44,7 +46,7 @@ from exdbsql.schema.types.sql_types import BOOLEAN
 
 _ACCEPTED: Final = (*HARMLESS, Case, Coalesce, Exists, ScalarSubquery)
 
-ReadFastPath = Callable[[tuple[Any, ...], Any, int, Any], list[tuple[Any, ...]] | None]
+ReadFastPath = Callable[[tuple[Any, ...], Any, int, Any, Any], list[tuple[Any, ...]] | None]
 
 
 def compile_read(
@@ -62,18 +64,21 @@ def compile_read(
     tests = [guard_of(slot, f"p{literals + i}") for i, slot in enumerate(slots[literals:])]
     if plan is None or None in tests or not reads_few_rows(plan):
         return None
+    module = Module(database)
+    plan, constants = with_session_constants(plan, len(slots), module)
     searching = [part for scan in walk(plan) if isinstance(scan, Scan) for part in walk(served_filters(scan))]
     if not all(_is_accepted(part) or (part in searching and _needs_no_context(part)) for part in walk(plan)):
         return None
     if not any(isinstance(node, Scan) for node in walk(plan)):
         return None
-    module = Module(database)
     try:
         body = _lookup_lines(plan, module) or _query_lines(plan, module)
     except NotShort:
         return None
     lines = _parameter_lines(placeholders, literals, tests, module)
-    return module.function("read", ["def read(literals, parameters, snapshot, own):", *indented(lines + body)])
+    return module.function(
+        "read", ["def read(literals, parameters, snapshot, own, session):", *indented(lines + constants + body)]
+    )
 
 
 def compile_binding(

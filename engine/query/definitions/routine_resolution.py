@@ -5,6 +5,7 @@ from functools import partial
 
 from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.definitions import new_expression, stored_expression
+from exdbsql.engine.query.binder.policies import policy_condition, policy_row
 from exdbsql.engine.query.binder.printing.qualified_operators import with_qualified_operators
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.routines.routine_aggregates import applied
@@ -66,6 +67,12 @@ def _bound(
         prefix = _SELECT * (place == "body" and owner.body_form == "return")
         for sql, offset in split_statements(prefix + text):
             yield offset - len(prefix), *_bound_statement(bind, sql, dictionary, owner if place == "body" else None)
+        return
+    if place == "policy":
+        tree = parse_expression(text)
+        context = StatementContext(text, dictionary, Placeholders(), (), tree, only_checks=True)
+        policy_condition(QueryBinder(context), tree, policy_row(dictionary.table(owner.relation), context.new_rel()))
+        yield 0, tree, context
         return
     if place == "condition":  # Spaces take the place of NEW and OLD, so that the offsets stay.
         rows = [node.start for _, column, node in row_references(text) if column is not None]

@@ -44,6 +44,7 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
         f"has_{of}_privilege": (_PRIVILEGE, BOOLEAN)
         for of in ("table", "sequence", "schema", "database", "function", "language")
     },
+    "row_security_active": (_RELATION, BOOLEAN),
     "pg_has_role": (_PRIVILEGE, BOOLEAN),
     "has_any_column_privilege": (_PRIVILEGE, BOOLEAN),
     "has_column_privilege": (tuple((*a[:2], column, TEXT) for a in _PRIVILEGE for column in (TEXT, INTEGER)), BOOLEAN),

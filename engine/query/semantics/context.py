@@ -86,6 +86,9 @@ class StatementContext:
         defined_rows: the type that a column definition list gives to a call in FROM.
         procedure: the procedure of a CALL statement.
         inlining: the functions whose bodies are being bound in place of their calls.
+        role: in the query of a view, the owner as whom it reads. It is empty for the current role.
+        securing: the tables whose policies are being bound.
+        concealed: the tables in which a policy or a security barrier hides rows from the statement.
     """
 
     text: str
@@ -118,6 +121,9 @@ class StatementContext:
     defined_rows: dict[syntax.Node, SqlType] = field(default_factory=dict)
     procedure: RoutineCall | None = None
     inlining: tuple[Routine, ...] = ()
+    role: str = ""
+    securing: tuple[str, ...] = ()
+    concealed: set[str] = field(default_factory=set)
     owner: str = ""
     """The stored name of the table whose expression is being bound."""
     names: Names = field(init=False)
@@ -289,14 +295,27 @@ class StatementContext:
         slot.type = target
         return Param(target, False, expr.slot)
 
-    def take_over(self, inner: "StatementContext", view: View, *, is_read: bool = True) -> None:
-        """Adopt the counters, tables and requirements of a view's context. A view reads with its owner's privileges."""
+    def for_stored_text(self, text: str, tree: syntax.Node, role: str) -> "StatementContext":
+        """The context for a view or a policy inside this statement, which reads its relations as `role`."""
+        inner = StatementContext(text, self.dictionary, Placeholders(), (), tree, role=role, concealed=self.concealed)
+        inner.next_rel, inner.next_cte, inner.only_checks = self.next_rel, self.next_cte, self.only_checks
+        inner.session_names, inner.securing = self.session_names or self.names, self.securing
+        return inner
+
+    def adopt(self, inner: "StatementContext") -> None:
+        """Take the counters, tables and requirements of a result of `for_stored_text`."""
         self.next_rel, self.next_cte = inner.next_rel, inner.next_cte
+        self.has_queries_in_from |= inner.has_queries_in_from
         self.tables.update(inner.tables)
+        self.requirements += [one._replace(role=inner.role) if one.role is None else one for one in inner.requirements]
+
+    def take_over(self, inner: "StatementContext", view: View, *, is_read: bool = True) -> None:
+        """Like `adopt`, for the context of a view."""
         if is_read:
             self.require(view, "SELECT")
-        role = self.role_in(view)
-        self.requirements += [one._replace(role=role) if one.role is None else one for one in inner.requirements]
+        if (view.name, "security_barrier") in self.dictionary.access.view_options:
+            self.concealed.update(inner.tables)
+        self.adopt(inner)
 
     def role_in(self, view: View) -> str:
         """The role as which a view reaches its relations. It is empty for the current role."""

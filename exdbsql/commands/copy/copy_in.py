@@ -41,6 +41,7 @@ from exdbsql.schema.errors import (
     NotSupportedError,
     ProgrammingError,
 )
+from exdbsql.schema.model.row_security import is_restricted
 from exdbsql.schema.model.table import REPLICATED, Column, Identity, Table
 from exdbsql.schema.types.wider_types import includes
 from exdbsql.schema.values.object_names import with_names
@@ -71,6 +72,10 @@ class CopyIn:
         self._columns = _columns_of(table, copy)
         self._insert = _insert_text(session.names.shown(table.name), self._columns)
         session.check_may_run(session.plan(self._insert))
+        if is_restricted(session.dictionary, table.name, session.settings.current_user):
+            raise NotSupportedError(
+                "COPY FROM not supported with row-level security", hint="Use INSERT statements instead."
+            )
         names = [column.name for column in self._columns]
         kinds = [column.type for column in self._columns]
         self._reader = RowReader(table.name, names, kinds, copy.options)

@@ -120,9 +120,11 @@ def _refresh(session: CommandSession, transaction: Transaction, name: str, with_
 
 
 def _query_of(session: CommandSession, view: Table) -> PlannedStatement:
-    """Plan the query of a view, which takes its table locks."""
+    """Plan the query of a view, which takes its table locks. The policies of its owner apply."""
     qualifying = Names(session.permanent_dictionary, session.names.path._replace(schemas=()))
-    return _plan(session, shown_text(view.query or "", qualifying))
+    plan, known = partial(_plan, session, shown_text(view.query or "", qualifying)), qualifying.dictionary
+    owner = known.access.acl(ObjectKey("table", view.name)).owner
+    return session.settings.run_as(owner, plan, False) if known.policies else plan()
 
 
 def _query_rows(session: CommandSession, transaction: Transaction, view: Table, pending: PendingRows) -> None:

@@ -227,10 +227,10 @@ class PlannedStatement:
             return True
         return True
 
-    def _first_read(self, literals: tuple[Any, ...], parameters: Any, snapshot: int, own: Any) -> list[Row] | None:
+    def _first_read(self, *arguments: Any) -> list[Row] | None:
         """Compile the short form on first use, and run it."""
         self.read = self._lazy_read.get()
-        return None if self.read is None else self.read(literals, parameters, snapshot, own)
+        return None if self.read is None else self.read(*arguments)
 
     @property
     def read_tables(self) -> frozenset[str]:

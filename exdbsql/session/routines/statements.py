@@ -129,7 +129,7 @@ class NestedPlan:
         if self._tables:
             values = self.with_tables(values)
         if planned.read is not None and self._is_repeated and txn.is_plain:
-            rows = planned.read(planned.literals, values, txn.snapshot, txn.by_table)
+            rows = planned.read(planned.literals, values, txn.snapshot, txn.by_table, txn.given_values)
             if rows is not None:
                 return rows
         self._is_repeated = True

@@ -212,9 +212,9 @@ def test_ranges_of_keys_with_gaps(connection: Connection) -> None:
 def test_small_plans_need_no_transaction(database, connection, sql, expected):
     assert connection.execute(sql, {"n": 3}).fetchall() == expected
     planned, version = connection._session.plans.planned[sql], database.engine.head[0]
-    assert planned.read(planned.literals, {"n": 3}, version, ()) == expected
-    assert planned.read(planned.literals, {"n": 3}, 0, ()) is None
-    assert planned.read(planned.literals, {"m": 3}, version, ()) is None
+    assert planned.read(planned.literals, {"n": 3}, version, (), None) == expected
+    assert planned.read(planned.literals, {"n": 3}, 0, (), None) is None
+    assert planned.read(planned.literals, {"m": 3}, version, (), None) is None
 
 
 def test_errors_of_expressions_and_limits_are_reported(connection):

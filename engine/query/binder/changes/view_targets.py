@@ -29,7 +29,6 @@ from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 from exdbsql.schema.values.session_zone import in_utc
 
@@ -49,6 +48,8 @@ class TargetViews:
     Attributes:
         layers: the views, the outermost first.
         base: the base relation.
+        role: as whom the statement reaches it. It is empty for the current role.
+        is_read: whether the statement has required SELECT on its target so far.
     """
 
     def __init__(self, context: StatementContext, node: syntax.TableRef, events: Collection[str]) -> None:
@@ -59,6 +60,7 @@ class TargetViews:
         while isinstance(self.base, View) and not self._has_triggers(self.base, events):
             self.layers.append(self._layer(self.base, events))
             self.base = self.layers[-1].base
+        self.role, self.is_read = context.role_in(self.layers[-1].view) if self.layers else "", False
         if isinstance(self.base, Table):
             context.tables[self.base.name] = self.base
 
@@ -84,6 +86,7 @@ class TargetViews:
 
     def require(self, privilege: str) -> None:
         """Record that the statement needs a privilege on its target."""
+        self.is_read |= privilege == "SELECT"
         self._context.require(self.layers[0].view if self.layers else self.base, privilege)
         for layer in self.layers:
             self._context.require(layer.base, privilege, self._context.role_in(layer.view))
@@ -100,9 +103,7 @@ class TargetViews:
 
     def _bound(self, layer: SimpleView, below: Source) -> tuple[Source, Expr | None]:
         context, query = self._context, layer.query
-        inner = StatementContext(layer.view.query, context.dictionary, Placeholders(), (), query)
-        inner.next_rel, inner.next_cte, inner.only_checks = context.next_rel, context.next_cte, context.only_checks
-        inner.session_names = context.session_names or context.names
+        inner = context.for_stored_text(layer.view.query, query, context.role_in(layer.view))
         scope = Scope(inner)
         scope.add(replace(below, alias=alias_of(layer.item), names=renamed(inner, below.names, layer.item.alias)))
         binder = ExpressionBinder(inner, scope, QueryBinder(inner), "SELECT")
@@ -114,7 +115,6 @@ class TargetViews:
         ]
         condition = None if query.where is None else binder.condition(query.where)
         context.take_over(inner, layer.view, is_read=False)
-        context.has_queries_in_from |= inner.has_queries_in_from
         locked_tables(context).extend(locked_tables(inner))
         source = joined_source(below.alias, below.rel, columns, layer.row_type.shape.names)
         source.schemas, source.row_type = schemas_of(layer.view), layer.row_type
@@ -127,6 +127,7 @@ class TargetViews:
             if layer.view in conditions:
                 found += self.guarded(conjuncts(conditions[layer.view]), row.source.rel)
             if (layer.view.name, "security_barrier") in options:
+                self._context.concealed.update(self._context.tables)
                 self._hiding = list(found)
         return tuple(found)
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder.functions.table_functions import FunctionsInFrom
+from exdbsql.engine.query.binder.policies import secured_scan
 from exdbsql.engine.query.binder.queries.joins import JoinBinder
 from exdbsql.engine.query.binder.queries.locking_clauses import InheritedClause, Locking, locked_tables
 from exdbsql.engine.query.binder.queries.table_sample import sampled
@@ -104,12 +105,15 @@ class FromBinder:
         source.names = renamed(self.context, source.names, node.alias)
         self.scope.add(source)
         keyed = bool(node.sample and not table.primary_key) or needs_row_ids(self.context, table)
-        return scan_of(source, keyed=keyed, only=node.only)
+        scan = scan_of(source, keyed=keyed, only=node.only)
+        if table.name not in self.context.dictionary.policies:
+            return scan
+        return secured_scan(self.queries, scan, source, is_locked=bool(self._locking and self._locking.covers(alias)))
 
     def view(self, view: View, alias: str, rel: int, node: syntax.TableRef) -> Plan:
         """A view is its query, bound for itself: it sees neither the statement's literals nor its common tables."""
         inherited = self._inherited(alias, is_view=True)
-        inner, plan = self.queries.bind_text(view.query, rel, inherited)
+        inner, plan = self.queries.bind_text(view.query, rel, inherited, self.context.role_in(view))
         self.context.take_over(inner, view)
         locked_tables(self.context).extend(locked_tables(inner))
         if inherited is not None:

@@ -28,7 +28,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.parse import Placeholders, parse_query
+from exdbsql.schema.syntax.parse import parse_query
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.values.session_zone import in_utc
 
@@ -71,17 +71,17 @@ class QueryBinder:
         return Limits.of(self, node, parent).applied(Sort(plan, tuple(order)) if order else plan, order)
 
     def bind_text(
-        self, query: str, rel: int, inherited: InheritedClause | None = None
+        self, query: str, rel: int, inherited: InheritedClause | None = None, role: str = ""
     ) -> tuple[StatementContext, Plan]:
         """The plan of a view's query, whose literals are constants, with relation numbers above `rel`."""
-        return in_utc(lambda: bind_stored(self._bind_text, query, rel, inherited))
+        return in_utc(lambda: bind_stored(self._bind_text, query, rel, inherited, role))
 
-    def _bind_text(self, query: str, rel: int, inherited: InheritedClause | None) -> tuple[StatementContext, Plan]:
+    def _bind_text(
+        self, query: str, rel: int, inherited: InheritedClause | None, role: str
+    ) -> tuple[StatementContext, Plan]:
         tree = parse_query(query)
-        inner = StatementContext(query, self.context.dictionary, Placeholders(), (), tree)
-        inner.next_rel, inner.next_cte = max(rel, self.context.next_rel), self.context.next_cte
-        inner.only_checks = self.context.only_checks
-        inner.session_names = self.context.session_names or self.context.names
+        inner = self.context.for_stored_text(query, tree, role)
+        inner.next_rel = max(rel, inner.next_rel)
         return inner, settle(inner, QueryBinder(inner).bind(tree, None, inherited))
 
     def _set_operation(self, node: syntax.SetOperation, parent: Scope | None) -> Plan:

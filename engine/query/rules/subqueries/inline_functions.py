@@ -92,6 +92,7 @@ def _body(call: RoutineCall, args: tuple[Expr, ...], outer: StatementContext) ->
     context = StatementContext.in_routine(parsed, outer.session_names or outer.names, variables)
     context.next_rel, context.next_cte, context.inlining = outer.next_rel, outer.next_cte, (call.routine,)
     context.functions, context.aggregates = outer.functions, outer.aggregates
+    context.concealed = outer.concealed
     bound = collate_statement(context, settle(context, QueryBinder(context).bind(parsed.tree, None)))
     query = _as_result(bound, call.result_type, context)
     if query is None or not may_move(query):
