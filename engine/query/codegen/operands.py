@@ -29,6 +29,7 @@ from exdbsql.engine.query.ir.volatility import gives_the_same
 Operand = Callable[[Any, Sequence[Any]], Any]
 """Computes a value from a transaction, which may be None, and the parameter tuple."""
 
+_SYSTEM_COLUMNS: Final = ("ctid", "tableoid")
 _SESSION_READS: Final = frozenset(("current_setting", "current_user", "session_user"))
 
 
@@ -49,7 +50,12 @@ def is_known_early(value: Any, rel: int | None = None) -> bool:
 
 
 def _is_stable_built_in(call: Call) -> bool:
-    if call.routine is not None or call.volatility == "volatile" or "own_" in call.template or call.name == "ctid":
+    if (
+        call.routine is not None
+        or call.volatility == "volatile"
+        or "own_" in call.template
+        or call.name in _SYSTEM_COLUMNS
+    ):
         return False
     return call.name in _SESSION_READS if "txn" in call.template else gives_the_same(replace(call, args=()))
 
