@@ -26,10 +26,15 @@ def appended(keyed: bool, leaves: Sequence[Leaf], read: Read) -> Iterable[Row]:
 
 
 def _of_root(leaf: Leaf, rows: Iterable[Any], keyed: bool) -> Iterable[Row]:
-    to_root, number = leaf.to_root, leaf.number
     if keyed:
-        return ((to_root(row) if to_root else row) + (number, key) for key, row in rows)
-    return map(to_root, rows) if to_root else rows
+        return (_keyed(leaf, key, row) for key, row in rows)
+    return map(leaf.to_root, rows) if leaf.to_root else rows
+
+
+def _keyed(leaf: Leaf, key: Key, row: Row) -> Row:
+    """A lookup gives the key as the query spelled it, such as 1.0 for an integer. Writes and locks need the stored one."""
+    key_of = leaf.store.key_of
+    return (*(leaf.to_root(row) if leaf.to_root else row), leaf.number, key_of(row) if key_of else key)
 
 
 class MergeAppend:
@@ -78,6 +83,6 @@ def row_by_key(leaf_of: Callable[[Key], Leaf | None], keyed: bool, reader: Reads
     """Like `Reads.get`, through a `key_router`."""
     if (leaf := leaf_of(key)) is None or (row := reader.get(leaf.store, key)) is None:
         return None
-    if leaf.to_root is not None:
-        row = leaf.to_root(row)
-    return (*row, leaf.number, key) if keyed else row
+    if keyed:
+        return _keyed(leaf, key, row)
+    return leaf.to_root(row) if leaf.to_root else row

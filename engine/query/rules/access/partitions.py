@@ -15,7 +15,7 @@ from exdbsql.engine.partitions.bounds import is_padded
 from exdbsql.engine.partitions.indexes import common_signatures, counterparts, signatures
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree
 from exdbsql.engine.query.ir import plan as p
-from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, Logical
 from exdbsql.engine.query.ir.volatility import is_volatile
 from exdbsql.engine.query.rules.access.access_paths import best_path
 from exdbsql.engine.query.rules.access.candidate_indexes import KeyPart, partition_key
@@ -42,11 +42,18 @@ def _completed(scan: p.Scan, statistics: Statistics) -> p.Scan:
         return scan
     whole = replace(scan, access=None, filters=(*scan.ensured, *scan.filters), ensured=())
     own = tuple(_own_paths(whole, scan.access, tree, statistics))
-    conditions = [one for one in whole.filters if not is_volatile(one)]
+    conditions = [_as_ranges(one) for one in whole.filters if not is_volatile(one)]
     if isinstance(scan.access, p.HashAccess):  # The hash table serves all outer rows.
         conditions = [one for one in conditions if p.used_rels(one) <= {scan.rel}]
     pruning = _pruning(Conditions(scan.rel, conditions), partition_key(scan, statistics))
     return replace(whole if own else scan, access=p.PartitionedAccess(scan.access, pruning, own))
+
+
+def _as_ranges(condition: Expr) -> Expr:
+    """Restate ``<>``, which serves no index but may exclude a list partition."""
+    if not (isinstance(condition, Compare) and condition.op == "!="):
+        return condition
+    return Logical(condition.type, True, "or", (replace(condition, op="<"), replace(condition, op=">")))
 
 
 def _own_paths(
