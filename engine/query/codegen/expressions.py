@@ -49,7 +49,8 @@ from exdbsql.engine.query.ir.expressions import (
     RowSubquery,
     ScalarSubquery,
 )
-from exdbsql.engine.query.ir.plan import used_rels
+from exdbsql.engine.query.ir.plan import holds_plan, used_rels
+from exdbsql.engine.query.ir.session_constants import is_session_constant
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema.base.recursion import recursive
@@ -102,6 +103,16 @@ class ExpressionCompiler:
             self.level -= 1
 
     def _value(self, expr: Expr) -> str:
+        if not (isinstance(expr, (Call, Coalesce)) and expr.args and is_session_constant(expr)) or holds_plan(expr):
+            return self._computed(expr)
+        if isinstance(expr, Call) and constants.is_constant(expr, self.frame):
+            return self._computed(expr)
+        # Without rows in sight no part is folded, so the kept value cannot stem from earlier settings.
+        unfolded = ExpressionCompiler(replace(self.frame, env={}, columns={}), self.subqueries)
+        unfolded.level = self.level
+        return constants.kept_by_session(unfolded._computed(expr), self.module)
+
+    def _computed(self, expr: Expr) -> str:
         match expr:
             case Column():
                 known = self.frame.columns.get((expr.rel, expr.index)) if self.frame.columns else None

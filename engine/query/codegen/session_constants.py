@@ -1,28 +1,25 @@
-"""Lets the fast path of reads use expressions such as ``current_setting('app.tenant')::int``, which policies have.
-
-Their values depend only on the session's roles and custom settings. The session keeps them until one of those changes.
-"""
+"""Lets the fast path of reads take session constants (:mod:`exdbsql.engine.query.ir.session_constants`)."""
 
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
 from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
-from exdbsql.engine.query.codegen.constants import is_lasting
 from exdbsql.engine.query.codegen.module import Module
-from exdbsql.engine.query.codegen.operands import compile_tuple, is_known_early, reads_session
+from exdbsql.engine.query.codegen.operands import compile_tuple, reads_session
 from exdbsql.engine.query.ir.expressions import Expr, Param
 from exdbsql.engine.query.ir.plan import Plan, rewrite
+from exdbsql.engine.query.ir.session_constants import is_session_constant
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.schema.errors import Error
 
 
 def with_session_constants(plan: Plan, first_slot: int, module: Module) -> tuple[Plan, list[str]]:
-    """The plan with new parameters in the place of such expressions, and the lines that set them or return None."""
+    """The plan with new parameters in the place of session constants, and the lines that set them or return None."""
     slots: dict[Expr, int] = {}
 
     def parameter(expr: Expr) -> Expr | None:
-        if not (reads_session(expr) and is_known_early(expr) and is_lasting(expr)):
+        if not is_session_constant(expr):
             return None
         return Param(expr.type, expr.nullable, slots.setdefault(expr, first_slot + len(slots)))
 

@@ -10,6 +10,7 @@ QUICK_CALLS: Final = frozenset(
         *("+", "-", "*", "/", "%", "||", "&", "|", "->", "->>", "cast", "greatest", "least", "nullif"),
         *("abs", "ceil", "floor", "mod", "sign", "date_trunc", "date_part", "extract"),
         *("lower", "upper", "length", "char_length", "concat", "left", "right", "substr", "md5"),
+        *("current_setting", "current_user"),
     )
 )
 """Operators and functions, by their SQL names, that take microseconds whatever they are given."""

@@ -230,7 +230,8 @@ def find_setting(name: str) -> Setting:
 
 def unknown_setting(name: str) -> ProgrammingError:
     """The error 42704."""
-    close = difflib.get_close_matches(name, SETTINGS, n=1)
+    known = [one for one in SETTINGS if "." in one] if "." in name else SETTINGS  # Policies often read absent settings.
+    close = difflib.get_close_matches(name, known, n=1)
     return ProgrammingError(
         f'unrecognized configuration parameter "{name}"',
         sqlstate=states.UNDEFINED_OBJECT,
