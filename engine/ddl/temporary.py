@@ -11,7 +11,7 @@ Temporary ids are negative, so they cannot collide with permanent ones.
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.ddl.private_catalog import execute_privately
 from exdbsql.engine.mvcc.definition_compiler import compiler
@@ -132,13 +132,15 @@ def _targets(statement: DdlStatement) -> Iterable[str]:
     return ()
 
 
-def split_drop(statement: DdlStatement) -> list[Drop]:
-    """A DROP of temporary and of other relations as two statements, temporary ones first. Empty for other DDL."""
-    if not isinstance(statement, Drop):
+def split_by_sort(statement: DdlStatement) -> list[DdlStatement]:
+    """A DROP, GRANT or REVOKE on temporary and on other relations as two statements, in that order. Otherwise empty."""
+    named = statement.action if isinstance(statement, AccessChange) else statement
+    if not isinstance(named, Drop | GrantPrivileges):
         return []
-    own = tuple(filter(is_temporary_name, statement.names))
-    others = tuple(name for name in statement.names if name not in own)
-    return [replace(statement, names=own), replace(statement, names=others)] if own and others else []
+    own = tuple(filter(is_temporary_name, named.names or ()))
+    others = tuple(name for name in named.names or () if name not in own)
+    parts: list[Any] = [replace(named, names=own), replace(named, names=others)] if own and others else []
+    return [replace(statement, action=one) for one in parts] if isinstance(statement, AccessChange) else parts
 
 
 def _changes_used_type(statement: DdlStatement, own: Dictionary) -> bool:
@@ -217,7 +219,7 @@ def _executed(
         statement, CreateView | CreateRoutine | CommentOnRoutine | TriggerStatement | PolicyStatement | AccessChange
     ):
         return _beside_permanent(before, statement, below)
-    if isinstance(statement, AlterView | AlterTable) and statement.name in own.views:
+    if isinstance(statement, AlterView | AlterTable | SetViewOptions) and statement.name in own.views:
         return _beside_permanent(before, statement, below)
     adapted: dict[str, View] = {}
     if isinstance(statement, DropRoutine | AlterRoutine) or (own.views and isinstance(statement, _AdaptsViews)):
@@ -242,9 +244,11 @@ def _beside_permanent(before: PrivateCatalog, statement: DdlStatement, below: Di
     seen = merged_dictionary(below, before.dictionary)
     made = seen.with_ddl(statement)
     if isinstance(statement, CreateView):
-        compiler().check_view(statement.view, made)
-        view = replace(statement.view, query=resolver().resolved_query(statement.view.query, made))
+        compiler().check_view(view := made.views[statement.view.name], made)
+        view = replace(view, query=resolver().resolved_query(statement.view.query, made))
         made = replace(made, views=made.views.set(view.name, view))
+    elif isinstance(statement, AlterTable | SetViewOptions) and statement.name in made.views:
+        compiler().check_view(made.views[statement.name], made)
     parts = ("routines", "triggers", "views", "objects", "view_options", "comments", *SESSION_PARTS)
     values = {
         (part, key): new for part, key, _, new in changed_entries(parts_of(seen), parts_of(made)) if part in parts

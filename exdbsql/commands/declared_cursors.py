@@ -6,19 +6,22 @@ passed. Every cursor is insensitive. A query that locks rows or calls volatile r
 
 A cursor closes with its transaction. A cursor WITH HOLD survives COMMIT until CLOSE or the end of the session.
 COMMIT stores its remaining rows if they have effects, or if an error in them would have to undo writes.
-WHERE CURRENT OF is not supported.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
+from functools import partial
 from time import time
-from typing import Final
+from typing import Any, Final
 
 from exdbsql.commands.context import CommandSession
+from exdbsql.commands.cursor_keys import KeyedQuery, keyed_query
 from exdbsql.commands.result_rows import FilePages, ResultRows
-from exdbsql.common.result import Answer, Parameters, Shape
-from exdbsql.engine.query.functions.output_forms import with_names_of_oids
+from exdbsql.common.result import Answer, Parameters, Row, Shape
+from exdbsql.engine.query.functions.output_forms import has_output_form, with_names_of_oids
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.statements import first_keywords
@@ -76,6 +79,8 @@ class OpenCursor:
         position: 0 before the first row; the row count plus 1 after the last.
         opened_at: seconds since the epoch.
         parameter_bytes: the size of the values of a Bind message.
+        keys: see `KeyedQuery`. The rows may have more columns than `shape`. None for a portal of Bind.
+        key_changed_at: the last position at which WHERE CURRENT OF has assigned a key column.
     """
 
     text: str
@@ -88,6 +93,13 @@ class OpenCursor:
     position: int = 0
     opened_at: float = field(default_factory=time)
     parameter_bytes: int = 0
+    keys: Mapping[int, list[int]] | None = None
+    key_changed_at: int = 0
+
+    def shown(self, rows: list[Row]) -> list[Row]:
+        """The rows without their hidden keys."""
+        width = len(self.shape.columns or ())
+        return [row[:width] for row in rows] if self.keys and rows and len(rows[0]) > width else rows
 
     def result(self, session: CommandSession) -> ResultRows:
         """The result of the query."""
@@ -209,10 +221,16 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
     if statement.name in block.cursors:
         raise ProgrammingError(f'cursor "{statement.name}" already exists', sqlstate=states.DUPLICATE_CURSOR)
     if first_keywords(statement.query, 1) != ("SELECT",):  # a SELECT may lock rows, but only WITH can change them
-        session.plan_query(statement.query, statement.parameters)
-    elif session.plan(statement.query, statement.parameters).changes_rows and statement.hold:
+        planned = session.plan_query(statement.query, statement.parameters)
+    elif (planned := session.plan(statement.query, statement.parameters)).changes_rows and statement.hold:
         raise NotSupportedError("DECLARE CURSOR WITH HOLD does not support locking clauses")
-    shape, first, _, more = session.open_query(statement.query, statement.parameters, scrolls=bool(statement.scroll))
+    query = KeyedQuery(statement.query, {})
+    if not block.autocommitting:
+        plan = partial(session.plan, parameters=statement.parameters)
+        query = keyed_query(statement.query, planned.shape, session.names, plan, in_routine=False)
+    shape, first, _, more = session.open_query(query.sql, statement.parameters, scrolls=bool(statement.scroll))
+    if query.plan is not None and shape.columns:
+        shape = Shape(shape.kind, shape.columns[: len(planned.shape.columns or ())])
     backward = statement.scroll is not False
     rows = ResultRows(first or [], more, _history_bytes(session, statement) if backward and more else 0)
     if isinstance(more, FilePages):
@@ -220,7 +238,14 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
     elif statement.scroll and more is not None:
         session.run_cancellable(rows.load, ALL, ALL)
     block.cursors[statement.name] = OpenCursor(
-        statement.text, shape, rows, backward, statement.hold, block.autocommitting, statement.is_binary
+        statement.text,
+        shape,
+        rows,
+        backward,
+        statement.hold,
+        block.autocommitting,
+        statement.is_binary,
+        keys=query.keys,
     )
     return Shape("DECLARE CURSOR"), None, 0, None
 
@@ -243,6 +268,32 @@ def _known(cursors: dict[str, OpenCursor], name: str) -> OpenCursor:
     return found
 
 
+def current_key(
+    cursors: dict[str, OpenCursor], name: str, txn: Transaction, table: str, changes_key: bool
+) -> tuple[Any, ...]:
+    """The key for WHERE CURRENT OF. Raises 24000 unless the cursor is on a row of the table."""
+    cursor, definition, problem = _known(cursors, name), txn.dictionary.tables[table], None
+    if cursor.keys is None:
+        raise NotSupportedError("WHERE CURRENT OF is not supported for a portal", hint="Use DECLARE.")
+    if cursor.held:
+        problem = "is held from a previous transaction"
+    elif definition.id not in cursor.keys:
+        problem = f'is not a simply updatable scan of table "{table}"'
+    elif not 0 < cursor.position <= len(cursor.rows):
+        problem = "is not positioned on a row"
+    if problem:
+        raise OperationalError(f'cursor "{name}" {problem}', sqlstate="24000")
+    row = cursor.rows.kept[cursor.rows.offset(cursor.position - 1)]
+    key = [row[at] for at in cursor.keys[definition.id]]
+    for at, kind in enumerate(definition.columns[position].type for position in definition.key_positions):
+        key[at] = kind.coerce(key[at]) if has_output_form(kind) else key[at]
+    if cursor.key_changed_at == cursor.position and not txn.get(txn.table(table), tuple(key) if key[1:] else key[0]):
+        raise NotSupportedError("WHERE CURRENT OF is not supported after a change of the row's primary key")
+    if changes_key:
+        cursor.key_changed_at = cursor.position
+    return tuple(key)
+
+
 def _fetch(session: CommandSession, cursor: OpenCursor, statement: Fetch) -> Answer:
     result = cursor.result(session)
     if not cursor.backward and _goes_back(statement, cursor.position, len(result)):
@@ -261,7 +312,7 @@ def _fetch(session: CommandSession, cursor: OpenCursor, statement: Fetch) -> Ans
     rows, cursor.position = result.kept[start : start + len(passed)][:: passed.step], position
     if cursor.shape.named_types:
         rows = with_names(session.object_names, with_names_of_oids, rows, cursor.shape.named_types)
-    return Shape("FETCH", cursor.shape.columns), rows, len(rows), None
+    return Shape("FETCH", cursor.shape.columns), cursor.shown(rows), len(rows), None
 
 
 def _goes_back(statement: Fetch, at: int, total: int) -> bool:

@@ -20,7 +20,7 @@ from exdbsql.engine.query.parser.explain_options import read_explain
 from exdbsql.monitoring.query_text import ParameterValues
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.base.tokens import scan, tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax.parse import is_utility
 from exdbsql.schema.types.sql_types import REAL, TEXT, SqlType, array_of
@@ -166,6 +166,19 @@ def run_prepared(session: CommandSession, statement: Prepare | Execute | Dealloc
             _known(session, name)
             del known[name]
     return Shape("DEALLOCATE"), None, 0, None
+
+
+def executed_query(session: CommandSession, text: str) -> tuple[str, tuple[object, ...] | None]:
+    """The query and the values for the EXECUTE in a CREATE TABLE AS."""
+    reader = TokenReader(text, tokenize(text))
+    reader.expect("execute")
+    statement = read_execute(reader)
+    reader.expect_end()
+    found = _known(session, statement.name)
+    query, values = with_casts(found.text, found.types), _values(session, found, statement.arguments) or None
+    if is_utility(query) or session.plan(query, values).shape.kind != "SELECT":
+        raise ProgrammingError("prepared statement is not a SELECT", sqlstate=states.WRONG_OBJECT_TYPE)
+    return query, values
 
 
 def _known(session: CommandSession, name: str) -> Prepare:

@@ -25,7 +25,7 @@ from exdbsql.commands.definitions.truncate import truncate
 from exdbsql.commands.lock_table import lock_tables
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.planning.statement_cache import DdlText
-from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
+from exdbsql.commands.prepared import Deallocate, Execute, Prepare, executed_query, run_prepared
 from exdbsql.commands.show import eviction_answer, exchange_answer, show
 from exdbsql.commands.syntax.control import (
     AccessText,
@@ -59,6 +59,7 @@ from exdbsql.engine.txn.writes.references import set_constraints
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.passwords import redact
+from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
 from exdbsql.schema.model.access_actions import ConfigureRole
@@ -258,6 +259,9 @@ def _create_table_as(session: CommandSession, database: CommandDatabase, stateme
     if not is_temporary:
         database.require_quorum()
     session.require_create(temporary=is_temporary)
+    if first_keywords(statement.query, 1) == ("EXECUTE",):
+        text, values = executed_query(session, statement.query)
+        statement = replace(statement, query=text, parameters=values)
     count = 0
 
     def make(transaction: Transaction) -> None:

@@ -203,6 +203,10 @@ class Execution:
                 output.buffer += backend.PORTAL_SUSPENDED if at == end else _completion(shape.kind, at - portal.first)
                 return True
             write = output.row_formats[shape, portal.formats].write
+            if portal.cursor is not None and portal.cursor.keys:
+                shown = portal.cursor.shown([rows.kept[rows.offset(at)]])
+                portal.position += write(output.buffer, shown, 0, 1, CHUNK_BYTES)
+                continue
             portal.position = rows.start + write(
                 output.buffer, rows.kept, rows.offset(at), rows.offset(stop), CHUNK_BYTES
             )

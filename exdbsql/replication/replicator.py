@@ -62,6 +62,7 @@ from exdbsql.replication.state_machine import (
 )
 from exdbsql.replication.unshipped_rows import Receivers
 from exdbsql.schema.base.stored_names import without_prefixes
+from exdbsql.schema.changes.view_options import sets_write_options
 from exdbsql.schema.errors import (
     ClusterError,
     CommitOutcomeUnknownError,
@@ -528,6 +529,8 @@ class Replication:
                 self.node.require_level(LEVEL_3_DDL, "a partitioned table")
         if catalog is not None and (entries := changed_optional_entries(catalog.base, catalog.dictionary)):
             self.node.require_level(LEVEL_3_DDL, without_prefixes(described_entry(*entries[0])))
+        if catalog is not None and sets_write_options(catalog.base, catalog.dictionary):
+            self.node.require_level(LEVEL_3_DDL, "a check option or a default of a view")
         self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
 
     def prefer_level(self, level: int) -> None:

@@ -80,6 +80,8 @@ class LabelLiterals:
         return replace(index, columns=parts, where=index.where and text(index.where))
 
     def _view(self, view: View) -> View:
+        defaults = ((column, self._code(StoredText(text, "default", view, column))) for column, text in view.defaults)
+        view = replace(view, defaults=tuple(defaults))
         return replace(view, query=self._text(view.query, parse_stored_query(view.query), resolver().resolved_query))
 
     def _code(self, stored: StoredText) -> str:

@@ -138,7 +138,8 @@ class _Move:
         return replace(one, name=self.name(one.name), owned_by=owner)
 
     def view(self, one: View) -> View:
-        return replace(one, name=self.name(one.name), query=self._text(one.name, one.query))
+        defaults = tuple((column, self._text(one.name, text)) for column, text in one.defaults)
+        return replace(one, name=self.name(one.name), query=self._text(one.name, one.query), defaults=defaults)
 
     def comment(self, key: CommentKey) -> CommentKey:
         name = self.name(key.name, "type" if key.name in self._renames["type"] else key.kind.lower())

@@ -104,6 +104,8 @@ def _removal(dictionary: "Dictionary", use: Use) -> ddl.DdlStatement | None:
     }
     if use.place in drops:
         return drops[use.place]((name,), True, True)
+    if use.place == "default" and name in dictionary.views:
+        return ddl.SetViewOptions(name, {}, defaults=((member, None),))
     if name not in dictionary.tables or (use.place == "default" and not dictionary.tables[name].has_column(member)):
         return None
     actions: dict[str, AlterAction] = {

@@ -54,7 +54,8 @@ def with_texts(part: str, value: Any, rewrite: Rewrite) -> Any:
         case "tables":
             return _table(value, new)
         case "views":
-            return replace(value, query=new(value.query, "query"))
+            defaults = tuple((column, new(text, "default", column)) for column, text in value.defaults)
+            return replace(value, query=new(value.query, "query"), defaults=defaults)
         case "indexes":
             columns = tuple(replace(one, expression=new(one.expression, "index")) for one in value.columns)
             return replace(value, columns=columns, where=new(value.where, "index"))

@@ -14,9 +14,10 @@ _TRIMS: Final = {"both": "btrim", "leading": "ltrim", "trailing": "rtrim"}
 
 def read_call(reader: Reader, start: int, parts: list[str]) -> nodes.Call:
     """Read the arguments of the function with a qualified name, and the clauses after them."""
-    if len(parts) > 2:
-        raise reader.unsupported("a function name with a database")
-    call = nodes.Call(start, parts[-1], [], parts[0] if len(parts) == 2 else None)
+    if len(parts) > 3:
+        raise reader.error(f"improper qualified name (too many dotted names): {'.'.join(parts)}")
+    *_, database, schema = None, None, *parts[:-1]
+    call = nodes.Call(start, parts[-1], [], schema, database=database)
     reader.expect("(")
     if reader.accept("*"):
         call.is_star = True

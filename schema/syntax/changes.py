@@ -84,14 +84,14 @@ def _conflict(reader: Reader) -> nodes.OnConflict:
     start = reader.start
     reader.expect("on", "conflict")
     elements = reader.in_parentheses(_index_element) if reader.key == "(" else ()
-    index_where = _where(reader) if elements and reader.accept("where") else None
+    index_where = operators.read_expression(reader) if elements and reader.accept("where") else None
     constraint = reader.name() if not elements and reader.accept("on", "constraint") else None
     reader.expect("do")
     if reader.expect_one_of("nothing", "update") == "nothing":
         return nodes.OnConflict(start, elements, index_where, constraint, (), None)
     reader.accept("set")
     assignments = _assignments(reader)
-    where = _where(reader) if reader.accept("where") else None
+    where = operators.read_expression(reader) if reader.accept("where") else None
     return nodes.OnConflict(start, elements, index_where, constraint, assignments, where)
 
 
@@ -103,8 +103,8 @@ def _index_element(reader: Reader) -> nodes.IndexElement:
 
 
 def _where(reader: Reader) -> Expression:
-    if reader.key == "current" and reader.peek() == "of":
-        raise reader.unsupported("WHERE CURRENT OF")
+    if reader.accept("current", "of"):
+        return nodes.CurrentOf(reader.start, reader.name())
     return operators.read_expression(reader)
 
 

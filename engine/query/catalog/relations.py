@@ -70,7 +70,8 @@ def pg_class(source: CatalogSource) -> Rows:
                 **partitions.index_columns(source, table, index.name),
             )
     for name in source.views:
-        options = array(f"{option}=true" for view, option in sorted(source.access.view_options) if view == name)
+        security = [f"{option}=true" for view, option in sorted(source.access.view_options) if view == name]
+        options = array(security + [f"check_option={one}" for one in [source.views[name].check_option] if one])
         yield _class_row(source, ObjectKey("view", name), name, "v", len(source.columns(name))) | row(
             reloptions=options or None
         )
@@ -127,8 +128,8 @@ def pg_attribute(source: CatalogSource) -> Rows:
 
 def defaults(source: CatalogSource) -> Iterator[tuple[int, int, int, str]]:
     """The rows of pg_attrdef."""
-    for name, table in source.tables.items():
-        for number, column in enumerate(table.columns, 1):
+    for name in (*source.tables, *(view.name for view in source.views.values() if view.defaults)):
+        for number, column in enumerate(source.columns(name), 1):
             if (text := column_expression(column)) is not None:
                 yield source.oid_of.member("default", name, column.name), source.oid_of.relation(name), number, text
 

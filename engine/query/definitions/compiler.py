@@ -4,7 +4,6 @@ from functools import partial
 from typing import Final
 
 from exdbsql.engine.mvcc.definition_compiler import DefinitionCompiler
-from exdbsql.engine.query.binder.definitions import check_view
 from exdbsql.engine.query.binder.functions.calls import is_built_in_function
 from exdbsql.engine.query.definitions.expression_checks import (
     bind_expression,
@@ -31,7 +30,7 @@ from exdbsql.engine.query.definitions.row_functions import (
     default_function,
     row_functions,
 )
-from exdbsql.engine.query.definitions.view_checks import check_views
+from exdbsql.engine.query.definitions.view_checks import check_view, check_views
 from exdbsql.engine.query.definitions.view_resolution import (
     adapted_query,
     column_names,

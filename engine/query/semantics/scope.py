@@ -180,11 +180,13 @@ class Scope:
         return None
 
     def qualifier(self, parts: Sequence[str], node: syntax.Node) -> Source:
-        """The relation that ``t`` or ``schema.t`` names before a column or a star."""
-        if len(parts) > 2:
-            raise self.context.unsupported(node, "a column name with a database")
+        """The relation that ``[[database.]schema.]t`` names before a column or a star."""
+        if len(parts) > 3:
+            raise self.context.error(node, "improper qualified name (too many dotted names)", sqlstate.SYNTAX_ERROR)
+        if len(parts) == 3:
+            self.context.names.require_database(parts[0])
         alias = parts[-1]
-        source = self.source(alias, parts[0] if len(parts) > 1 else None)
+        source = self.source(alias, parts[-2] if len(parts) > 1 else None)
         if self.context.variables is not None and isinstance(node, syntax.Star):
             source = self._record_variable(node, source) or source
         if source is not None:

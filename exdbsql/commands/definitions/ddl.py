@@ -18,7 +18,7 @@ from exdbsql.engine.ddl.table_locks import (
     named_locks,
     sequence_locks,
 )
-from exdbsql.engine.ddl.temporary import for_temporary, split_drop
+from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.changes.ownership import authorize_ddl
@@ -31,7 +31,6 @@ from exdbsql.schema.model.ddl_statements import (
     CreatePolicy,
     CreateTableLike,
     DdlStatement,
-    Drop,
     DropDatabase,
     NamespaceStatement,
     SetSchema,
@@ -45,8 +44,8 @@ def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText
     if isinstance(ddl.statement, CreateTableLike):
         create_table_like(session, database, ddl.statement)
         return
-    if parts := split_drop(ddl.statement):
-        _drop_both_sorts(session, database, *parts)
+    if parts := split_by_sort(ddl.statement):
+        _change_both_sorts(session, database, *parts)
         return
     ddl = with_session_settings(session, ddl)
     statement, text = replace(ddl.statement, role=session.settings.current_user), ddl.text
@@ -105,15 +104,17 @@ def _execute_alone(database: CommandDatabase, statement: DdlStatement, transacti
                 raise
 
 
-def _drop_both_sorts(session: CommandSession, database: CommandDatabase, temporary: Drop, permanent: Drop) -> None:
-    """Drop temporary and permanent relations as one statement."""
+def _change_both_sorts(
+    session: CommandSession, database: CommandDatabase, temporary: DdlStatement, permanent: DdlStatement
+) -> None:
+    """Change temporary and permanent relations as one statement."""
     session.check_roles()
     statement = replace(permanent, role=session.settings.current_user)
     authorize_ddl(session.dictionary, statement)
     database.require_quorum()
     session.lock_tables(*_locks_of(session, statement))
 
-    def drop(transaction: Transaction) -> None:
+    def change(transaction: Transaction) -> None:
         before = transaction.temporary
         try:
             transaction.execute_ddl(replace(temporary, role=statement.role))
@@ -122,7 +123,7 @@ def _drop_both_sorts(session: CommandSession, database: CommandDatabase, tempora
             transaction.temporary = before
             raise
 
-    session.perform(drop)
+    session.perform(change)
 
 
 def _locks_of(session: CommandSession, statement: DdlStatement) -> tuple[dict[int, int], dict[str, int]]:

@@ -10,7 +10,7 @@ from typing import Final
 from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.syntax.control import AccessText
-from exdbsql.engine.ddl.temporary import for_temporary
+from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.passwords import redact
 from exdbsql.schema.base.stored_names import without_prefixes
@@ -75,10 +75,11 @@ def has_effect(session: CommandSession, database: CommandDatabase, change: Acces
                     raise ProgrammingError(f'database "{name}" does not exist', sqlstate=INVALID_CATALOG_NAME)
                 _notice(session, f'WARNING: database "{name}" does not exist, skipping')
                 return False
-    is_temporary = for_temporary(change, session.permanent_dictionary) is not None
+    is_mixed = bool(split_by_sort(change))
+    is_temporary = not is_mixed and for_temporary(change, session.permanent_dictionary) is not None
     if database.replication is not None and not is_temporary:
         database.replication.read_mark()  # a REVOKE must see the GRANT that another node has committed
-    before = session.dictionary if is_temporary else session.permanent_dictionary
+    before = session.dictionary if is_temporary or is_mixed else session.permanent_dictionary
     after, notices = change_access(before, change)
     for role in _named_roles(action):
         if role != PUBLIC and role not in before.access.roles:

@@ -7,7 +7,8 @@ from decimal import Overflow
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.commands.declared_cursors import ALL, Close, Fetch, OpenCursor, run_cursor, turned
+from exdbsql.commands.cursor_keys import KeyedQuery
+from exdbsql.commands.declared_cursors import ALL, Close, Fetch, OpenCursor, current_key, run_cursor, turned
 from exdbsql.commands.planning.statement_cache import read_refused
 from exdbsql.commands.result_rows import OnDemand, ResultRows
 from exdbsql.commands.syntax.control import CreateTableAs, Modes, parse_control
@@ -177,7 +178,7 @@ class SessionHost:
             except ProgrammingError as error:
                 if (control := read_refused(sql, error)) is None:
                     raise
-        if isinstance(control, CreateTableAs):
+        if isinstance(control, CreateTableAs) and first_keywords(control.query, 1) != ("EXECUTE",):
             query = NestedPlan(self.session, self.stack, control.query, variables, False)
         return NestedUtility(self, sql, control, query, read_only=read_only, is_dynamic=is_dynamic)
 
@@ -323,8 +324,10 @@ class SessionHost:
                 f"cannot open {statement.tag} query as cursor", sqlstate=states.INVALID_CURSOR_DEFINITION
             )
         self.stack.use_block(txn)
-        query = statement.open(txn, values, fetches_now=False) if isinstance(statement, NestedPlan) else None
-        rows = _spooled(statement, txn, values) if query is None else []
+        keyed = statement.with_keys() if isinstance(statement, NestedPlan) else KeyedQuery("", {})
+        running = keyed.plan or statement
+        query = running.open(txn, values, fetches_now=False) if isinstance(running, NestedPlan) else None
+        rows = _spooled(running, txn, values) if query is None else []
         assert isinstance(statement, (NestedPlan, NestedUtility))
         if isinstance(rows, int):
             raise ProgrammingError(
@@ -333,7 +336,9 @@ class SessionHost:
         while name is None or name in self._block.cursors:
             name = f"<unnamed portal {next(self._portals)}>"
         result = ResultRows(rows, OnDemand(query, self.session.pipeline.streams.fetch) if query else None, None)
-        self._block.cursors[name] = OpenCursor(statement.sql, statement.shape, result, scroll is not False)
+        self._block.cursors[name] = OpenCursor(
+            statement.sql, statement.shape, result, scroll is not False, keys=keyed.keys
+        )
         self._block.locks.effects.append(lambda: self._block.cursors.pop(name, None))
         return name
 
@@ -348,6 +353,10 @@ class SessionHost:
             self.guard.reentered, partial(run_cursor, self.session, Fetch(name, *how))
         )
         return columns_of(shape) or (), with_oids_of_names(rows or [], shape.named_types)
+
+    def current_key(self, txn: Transaction, name: str, table: str, changes_key: bool) -> tuple[Any, ...]:
+        """The primary key or the ``ctid`` of the row of a table that a cursor is on."""
+        return current_key(self._block.cursors, name, txn, table, changes_key)
 
     def close_cursor(self, name: str) -> None:
         """Close a cursor of the session."""

@@ -71,6 +71,8 @@ class FromBinder:
         if isinstance(node, syntax.DerivedTable):
             return self._derived(node)
         assert isinstance(node, syntax.FunctionTable)
+        for call in (one.call for one in node.functions if isinstance(one.call, syntax.Call)):
+            self.context.names.require_database(call.database)
         return FunctionsInFrom(self).bind(node)
 
     def add(self, node: syntax.FromItem, alias: str, rel: int, columns: Sequence[OutputColumn]) -> Source:
