@@ -23,6 +23,8 @@ def current_of(
     assert table is not None
     scope.add(target)
     if table.primary_key is None:
+        if table.partition_key is not None:  # Rows of different partitions can have the same ctid.
+            raise context.unsupported(node, "WHERE CURRENT OF on a partitioned table without a primary key")
         key: tuple[Expr, ...] = (system_columns.resolve(scope, syntax.ColumnRef(node.start, ("ctid",), node.start)),)
     else:
         key = tuple(map(target.implicit_column, table.key_positions))
