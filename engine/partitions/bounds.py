@@ -5,6 +5,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
+from functools import lru_cache
 from operator import itemgetter
 from typing import Any, Final, TypeVar
 
@@ -26,6 +27,8 @@ RangeEnd = tuple[tuple[Any, ...], ...]
 """For each key part: ``(0, value)``, `MINVALUE` or `MAXVALUE`."""
 MINVALUE: Final = (Unbounded.MINVALUE.value,)
 MAXVALUE: Final = (Unbounded.MAXVALUE.value,)
+_RECENT_KEYS: Final = 1024
+"""A hash takes longer than the lookup of a row, and keys such as tenants repeat."""
 
 
 class Bounds(ABC):
@@ -137,7 +140,8 @@ class HashBounds(Bounds):
                     return found[remainder]
             return default
 
-        return route
+        is_narrow = all(kind.is_integer or kind.name == "uuid" for kind in self.types)
+        return lru_cache(_RECENT_KEYS)(route) if is_narrow else route
 
 
 _STRATEGIES: Final[dict[str, Callable[[Dictionary, Table], Bounds]]] = {

@@ -27,6 +27,7 @@ from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.session_constants import with_session_constants
 from exdbsql.engine.query.codegen.short_scans import NotShort, ShortScanCompiler
+from exdbsql.engine.query.codegen.single_leaf import in_single_leaf
 from exdbsql.engine.query.functions.signatures import is_extension_type
 from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Column, Exists, Expr, Param, ScalarSubquery
 from exdbsql.engine.query.ir.plan import (
@@ -62,10 +63,13 @@ def compile_read(
         database: the one that it reads.
     """
     tests = [guard_of(slot, f"p{literals + i}") for i, slot in enumerate(slots[literals:])]
-    if plan is None or None in tests or not reads_few_rows(plan):
+    if plan is None or None in tests:
         return None
     module = Module(database)
     plan, constants = with_session_constants(plan, len(slots), module)
+    plan, routing = in_single_leaf(plan, module)
+    if not reads_few_rows(plan):
+        return None
     searching = [part for scan in walk(plan) if isinstance(scan, Scan) for part in walk(served_filters(scan))]
     if not all(_is_accepted(part) or (part in searching and _needs_no_context(part)) for part in walk(plan)):
         return None
@@ -77,7 +81,8 @@ def compile_read(
         return None
     lines = _parameter_lines(placeholders, literals, tests, module)
     return module.function(
-        "read", ["def read(literals, parameters, snapshot, own, session):", *indented(lines + constants + body)]
+        "read",
+        ["def read(literals, parameters, snapshot, own, session):", *indented(lines + constants + routing + body)],
     )
 
 
