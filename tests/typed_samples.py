@@ -15,6 +15,7 @@ SAMPLES = {
     "bit": ["1010", "X7"],
     "varbit": ["", "0", "101100111", "xFf0"],
     "timetz": ["04:05:06.789-08", "00:00+15:59:59", "4:05 PM PST", "24:00Z"],
+    "pg_lsn": ["0/0", "16/B374D848", "FFFFFFFF/FFFFFFFF"],
     "citext": ["Straße", "", 'A "b",\t\\N\n'],
     "hstore": ['a=>1, "b c"=>NULL', "", r'"é\"\\"=>"x,y", n=>"NULL"'],
     "ltree": ["Top.a_b.é", ""],

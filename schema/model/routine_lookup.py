@@ -6,10 +6,12 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.base.tokens import tokenize
+from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.routine_types import POLYMORPHIC, shown_type, user_type_name, user_type_text
 from exdbsql.schema.model.routines import Argument, Routine, RoutineName
+from exdbsql.schema.model.row_types import system_table
 from exdbsql.schema.types.type_names import stored_type_sql
 
 if TYPE_CHECKING:
@@ -22,7 +24,7 @@ def resolved_type(dictionary: "Dictionary", text: str) -> str:
         relation, _, name, *_ = (token.value for token in tokenize(text))
         if relation in dictionary.views:
             raise NotSupportedError("%TYPE of a view's column in the signature of a routine is not supported")
-        if not (table := dictionary.table(relation)).has_column(name):
+        if not (table := system_table(relation) or dictionary.table(relation)).has_column(name):
             message = f'column "{name}" of relation "{relation}" does not exist'
             raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
         column = table.column(name)
@@ -38,6 +40,8 @@ def resolved_type(dictionary: "Dictionary", text: str) -> str:
 def missing_type(dictionary: "Dictionary", text: str) -> str | None:
     """The name in the text of a type, if no type or relation has it."""
     name = None if text.endswith("%TYPE") else user_type_name(text)
+    if name is None or stored_system_relation(name):
+        return None
     return None if name in dictionary.types or name in dictionary.tables or name in dictionary.views else name
 
 

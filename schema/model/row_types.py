@@ -9,7 +9,7 @@ from exdbsql.schema.catalogs.declarations import (
     SystemRelation,
     stored_system_relation,
 )
-from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.registry import TYPES
@@ -54,10 +54,11 @@ def system_columns(relation: SystemRelation) -> tuple[Column, ...]:
     return tuple(Column(one.name, base, one.not_null, domain=domain) for one, base, domain in typed)
 
 
-@cache
-def system_row_type(relation: SystemRelation) -> Composite:
-    """The type of a system relation's rows. All databases share it."""
-    return _row_type(stored_name("", relation.schema, relation.name), system_columns(relation))
+@lru_cache(maxsize=1024)
+def system_table(stored: str) -> Table | None:
+    """The system relation with a stored name, as a table that has its columns."""
+    found = stored_system_relation(stored)
+    return None if found is None else Table(found.oid, stored, TableKind.LOCAL, system_columns(found))
 
 
 def find_type(dictionary: "Dictionary", name: str) -> SqlType | None:
@@ -68,8 +69,6 @@ def find_type(dictionary: "Dictionary", name: str) -> SqlType | None:
     if (made := dictionary.types.get(name)) is not None:
         return made
     relation = relation_of(name)
-    if (table := dictionary.tables.get(relation)) is not None:
+    if (table := dictionary.tables.get(relation) or system_table(relation)) is not None:
         return row_type(table)
-    if (system := stored_system_relation(relation)) is not None:
-        return system_row_type(system)
     return composite_type(row_type_name(relation), (), "view") if relation in dictionary.views else None

@@ -10,6 +10,7 @@ from exdbsql.engine.compat.rules import LEVEL_0_RULES
 from exdbsql.engine.query.functions.information_functions import SIGNATURES
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.extensions.system_views import functions as system_views
 from exdbsql.schema.model import access, access_actions, ddl_actions, ddl_statements, table
 from exdbsql.schema.syntax import nodes
 
@@ -56,6 +57,7 @@ def _is_marked(function):
 def test_the_signatures_of_level_1_still_exist():
     """A changed signature would make old logs fail, because the allow-list would not find it."""
     current = [one for table in (REGISTRY.functions, REGISTRY.operators) for ones in table.values() for one in ones]
+    current += system_views.MODULE.functions
     current += [Function(name, args, result, "") for name, (forms, result) in SIGNATURES.items() for args in forms]
     missing = allow_list.signatures() - set(map(allow_list.signature, current))
     assert missing == {f"to_reg{kind}(text)" for kind in ("class", "namespace", "role", "type")}  # bound by rule

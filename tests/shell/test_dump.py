@@ -80,7 +80,9 @@ def state(folder):
     with closing(exdbsql.connect(folder)) as con:
         con.autocommit = True
         dictionary = con.session.dictionary
-        tables = "SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('r', 'm') AND relispopulated"
+        tables = (
+            "SELECT oid::regclass::text FROM pg_class WHERE relkind IN ('r', 'm') AND relispopulated AND oid >= 16384"
+        )
         own = " AND relnamespace IN (SELECT oid FROM pg_namespace WHERE nspname ~ '^(public|o)')"
         names = sorted(name for (name,) in con.execute(tables + own))
         rows = {name: sorted(map(repr, con.execute(f"SELECT * FROM {name}"))) for name in names}

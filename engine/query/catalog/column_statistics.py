@@ -1,4 +1,4 @@
-"""Builds ``pg_stats`` and ``pg_statistic`` from samples of the committed rows, such as the planner takes."""
+"""Builds ``pg_stats`` and ``pg_statistic`` from samples of rows, such as the planner takes."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -50,14 +50,11 @@ def pg_statistic(source: CatalogSource, transaction: Any) -> Rows:
 
 def _of_table(source: CatalogSource, transaction: Any, table: Table) -> Iterator[_Figures]:
     """The figures of each column. An empty table has none, nor has one whose columns are being changed."""
-    store = sizes.committed_store(transaction, table.name)
-    if store is None or store.definition.id != table.id:
-        return
-    rows = store.sample(_SAMPLED_ROWS)
-    if rows and store.definition.columns == table.columns:
+    if rows := sizes.sampled_rows(transaction, table, _SAMPLED_ROWS):
+        total = max(int(sizes.row_count(table.name, None, transaction)), len(rows))
         for at, column in enumerate(table.columns):
             length = type_row(source, source.oid_of.type(column.type))["typlen"]
-            yield _of_column([one[at] for one in rows], column.type, length, max(store.count(), len(rows)))
+            yield _of_column([one[at] for one in rows], column.type, length, total)
 
 
 def _of_column(sample: list[Any], t: SqlType, length: int, table_rows: int) -> _Figures:

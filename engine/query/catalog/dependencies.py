@@ -12,6 +12,7 @@ from exdbsql.engine.query.catalog.relations import defaults
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
 from exdbsql.engine.query.catalog.user_operators import function_of, operand_oids
+from exdbsql.schema.changes.column_mentions import mentions
 from exdbsql.schema.changes.extension_uses import dependents
 from exdbsql.schema.changes.routine_uses import Use, called
 from exdbsql.schema.model.oids import FIRST_USER_OID
@@ -179,13 +180,21 @@ def _of_texts(source: CatalogSource) -> _Edges:
                     if (stored := reference.stored(stored_names)) in known.types:
                         yield from _types(own, source.oid_of.type(known.types[stored]))
                     elif stored_names.is_relation(stored):
-                        yield own, _relation(source, stored), "n"
+                        for number in _named_columns(source, text, stored) or [0]:
+                            yield own, _relation(source, stored, number), "n"
 
 
-def used_by_routines(source: CatalogSource) -> list[tuple[int, int]]:
-    """The OID of each routine, with that of each object that its standard body or one of its defaults names."""
-    edges = dict.fromkeys(_of_texts(source))
-    return [(own[1], used[1]) for own, used, _ in edges if own[0] == oids.CATALOGS["pg_proc"]]
+def _named_columns(source: CatalogSource, text: StoredText, relation: str) -> list[int]:
+    """The numbers of the columns of a table or view that a routine's body names."""
+    known = source.dictionary
+    if not isinstance(text.owner, Routine) or not (relation in known.tables or relation in known.views):
+        return []
+    names = Names(known, STORED_PATH)
+    return [
+        number
+        for number, column in enumerate(source.columns(relation), 1)
+        if any(not one.is_label for one in mentions(names, text, relation, column.name))
+    ]
 
 
 def _holder(source: CatalogSource, text: StoredText) -> _Address:

@@ -19,6 +19,8 @@ from exdbsql.schema.values.array import Array
 
 _Rows = list[tuple[Any, ...]]
 _Narrowing = Callable[[CatalogSource, Any], CatalogSource]
+_Sources = tuple[CatalogSource | None, CatalogSource | None]
+_KEPT_LOOKUPS: Final = 10_000
 _LITERAL_REGEXP: Final = re.compile(r"\^\(([\w ]+)\)\$|\^([\w ]+)\$")
 _LITERAL_LIKE: Final = re.compile(r"(?>[^%_\\]|\\_)*+")
 _MEASURED: Final = ("relpages", "reltuples")
@@ -79,7 +81,7 @@ def _all_relations(system: CatalogSource) -> CatalogSource:
 
 
 class _Built(NamedTuple):
-    """The rows of a relation for one source, and the positions of the columns that have callable values."""
+    """Rows of a relation, and the positions of the columns that have callable values."""
 
     rows: _Rows
     computed: list[int]
@@ -113,11 +115,12 @@ class CatalogReader:
         self._narrowings = {self._names.index(column): _NARROWINGS[word] for column, _, word in keys}
         self.keys = list(self._narrowings)
         self.used: set[int] = set()
+        self._found: dict[tuple[str, int, Any], _Built] = {}
 
     def __call__(self, transaction: Any) -> _Rows:
         """All rows."""
         own, system = self._sources(transaction)
-        return self._rows(transaction, own) + self._rows(transaction, system and system.once(_all_relations))
+        return self._current(transaction, self._rows(transaction, (own, system and system.once(_all_relations))))
 
     def of_session(self, settings: Any) -> _Rows:
         """All rows of a relation that the session computes."""
@@ -125,18 +128,17 @@ class CatalogReader:
 
     def among(self, transaction: Any, column: int, *values: Any) -> _Rows:
         """The rows that have one of the values in a key column."""
-        narrow, (own, system) = self._narrowings[column], self._sources(transaction)
-        found: _Rows = []
+        role = transaction and transaction.given_values.current_user
+        rows: _Rows = []
         for value in yielding(dict.fromkeys(values)):
             if value is None:
                 continue
-            is_common = value == 0 and self._names[column] in _OPTIONAL
-            found += self._rows(transaction, own if own is None or is_common else narrow(own, value), column, value)
-            if system is not None and (is_common or narrow is not CatalogSource.about):
-                found += self._rows(transaction, system.once(_all_relations), column, value)
-            elif system is not None and (owners := system.owners(value)):
-                found += self._rows(transaction, system.exactly(frozenset(owners)), column, value)
-        return found
+            if (found := self._found.get((role, column, value))) is None:
+                found = self._rows(transaction, self._narrowed(transaction, column, value), column, value)
+                if len(self._found) < _KEPT_LOOKUPS and not self._relation.live and (found.rows or type(value) is int):
+                    self._found[role, column, value] = found
+            rows += self._current(transaction, found)
+        return rows
 
     def in_array(self, transaction: Any, column: int, values: Array | None) -> _Rows:
         """Like `among`, for the elements of an array."""
@@ -155,7 +157,7 @@ class CatalogReader:
     def unequal(self, transaction: Any, column: int, value: Any) -> _Rows:
         """At least the rows that differ from a value. Only the constraints of domains have a ``contypid``."""
         if value == 0 and self._names[column] == "contypid":
-            return self._rows(transaction, _of_type_kind(self._source, "d"))
+            return self._current(transaction, self._rows(transaction, (_of_type_kind(self._source, "d"), None)))
         return self(transaction)
 
     def tentatively(self, transaction: Any, lookup: Callable[[], _Rows]) -> _Rows:
@@ -167,7 +169,7 @@ class CatalogReader:
                 raise
         return self(transaction)
 
-    def _sources(self, transaction: Any) -> tuple[CatalogSource | None, CatalogSource | None]:
+    def _sources(self, transaction: Any) -> _Sources:
         """The sources of the user's objects and of the system relations, if the relation lists them."""
         relation, path = self._relation, self._source.names.path
         own = self._source.read_by(transaction.given_values.current_user) if transaction else self._source
@@ -177,19 +179,32 @@ class CatalogReader:
         database = (path.database or path.default_database or transaction.database_name) if is_standard else ""
         return own if relation.lists == "all" else None, own.system(database)
 
-    def _rows(
-        self, transaction: Any, source: CatalogSource | None, column: int | None = None, value: Any = None
-    ) -> _Rows:
-        """The rows of a source, or those with a value in a column. The caller must not change the list."""
-        relation = self._relation
-        if source is None:
-            return []
-        if relation.live:
-            rows = live_rows(relation, source, transaction)
-            return [(*row, relation.oid) for row in rows if column is None or row[column] == value]
-        found, computed = source.once(_built, relation)
-        if column is not None:
-            found = source.once(_grouped, relation, column).get(value, [])
+    def _narrowed(self, transaction: Any, column: int, value: Any) -> _Sources:
+        """The parts of `_sources` that can have a value in a key column."""
+        narrow, (own, system) = self._narrowings[column], self._sources(transaction)
+        if value == 0 and self._names[column] in _OPTIONAL:
+            return own, system and system.once(_all_relations)
+        if system is None or narrow is not CatalogSource.about:
+            return own and narrow(own, value), system and system.once(_all_relations)
+        owners = system.owners(value)
+        return own and narrow(own, value), system.exactly(frozenset(owners)) if owners else None
+
+    def _rows(self, transaction: Any, sources: _Sources, column: int | None = None, value: Any = None) -> _Built:
+        """The rows of the sources, or those with a value in a column."""
+        relation, found = self._relation, _Built([], [])
+        for source in filter(None, sources):
+            if relation.live:
+                rows = live_rows(relation, source, transaction)
+                found.rows.extend((*row, relation.oid) for row in rows if column is None or row[column] == value)
+            else:
+                rows, computed = source.once(_built, relation)
+                found.rows.extend(rows if column is None else source.once(_grouped, relation, column).get(value, ()))
+                found.computed.extend(computed)
+        return found
+
+    def _current(self, transaction: Any, built: _Built) -> _Rows:
+        """The rows with the values that depend on the transaction."""
+        found, computed = built
         for at in computed:
             if at in self.used or self._names[at] not in _MEASURED:
                 found = [

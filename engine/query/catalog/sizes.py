@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.inverted_index import COMPANION
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.schema.model.table import IndexDef
+from exdbsql.schema.model.table import IndexDef, Table
 
 _PAGE_BYTES: Final = 8192
 _SAMPLED_WRITES: Final = 1000
@@ -34,6 +34,16 @@ def committed_store(transaction: Any, table: str) -> TableStore | None:
     """The store that has a table's committed rows, unless another transaction has dropped it."""
     stores = _stores(transaction, table)
     return None if stores is None else stores[0]
+
+
+def sampled_rows(transaction: Any, table: Table, size: int) -> list[Row]:
+    """Some committed rows, or else some that the transaction wrote. Rows with other columns than `table` are omitted."""
+    if (stores := _stores(transaction, table.name)) is None:
+        return []
+    store, rows = stores[0], stores[0].sample(size)
+    if not rows and (store := stores[1]) in transaction.by_table:
+        rows = list(islice(filter(None, transaction.by_table[store].writes.values()), size))
+    return rows if (store.definition.id, store.definition.columns) == (table.id, table.columns) else []
 
 
 def row_count(table: str, index: IndexDef | None, transaction: Any) -> float:

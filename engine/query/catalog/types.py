@@ -11,7 +11,7 @@ from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
 from exdbsql.schema.base.identifiers import array_type_name
 from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.catalogs.declarations import system_row_types
+from exdbsql.schema.catalogs.declarations import SystemRelation, system_row_types
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.table import Column
@@ -101,8 +101,12 @@ def _shown(source: CatalogSource, t: TypeDefinition, folder: Manifest | None) ->
 def type_name(source: CatalogSource, oid: int) -> str | None:
     """The SQL name of a type."""
     if (relation := system_row_types().get(oid)) is not None:
-        return source.names.shown(source.names.stored(relation)) + "[]" * (oid == relation.oids[2])
+        return source.once(_shown_relation, relation) + "[]" * (oid == relation.oids[2])
     return source.about(oid).once(_type_names).get(oid)
+
+
+def _shown_relation(source: CatalogSource, relation: SystemRelation) -> str:
+    return source.names.shown(source.names.stored(relation))
 
 
 def _type_names(source: CatalogSource) -> dict[int, str]:

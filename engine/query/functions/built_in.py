@@ -3,6 +3,7 @@
 from typing import Final
 
 from exdbsql.engine.query.functions import (
+    acl_functions,
     array_functions,
     catalog_functions,
     coordination_functions,
@@ -35,6 +36,7 @@ _MODULES: Final = (
     Module(json_functions.FUNCTIONS, json_functions.OPERATORS),
     Module(datetime_functions.FUNCTIONS, datetime_functions.OPERATORS),
     network_functions.MODULE,
+    acl_functions.MODULE,
     information_functions.MODULE,
     described.MODULE,
 )

@@ -82,7 +82,7 @@ def test_a_rejected_statement_keeps_the_rows(con, script, code):
 @pytest.mark.parametrize("drop", ["TABLE t", "MATERIALIZED VIEW m", "SCHEMA public"])
 def test_cascade_reaches_through_views(con, drop):
     run(con, "CREATE VIEW v AS SELECT * FROM m; CREATE MATERIALIZED VIEW n AS SELECT * FROM v")
-    assert run(con, f"DROP {drop} CASCADE; SELECT relname FROM pg_class WHERE relname <> 't'") == []
+    assert run(con, f"DROP {drop} CASCADE; SELECT relname FROM pg_class WHERE relname <> 't' AND oid >= 16384") == []
 
 
 def test_the_query_survives_moves_and_new_columns(con):

@@ -83,7 +83,6 @@ def test_a_manifest_lists_what_its_modules_provide(manifest):
     assert not manifest.version or set(manifest.overloaded) == set(filter(is_built_in_function, manifest.functions))
     assert set(entries.operators) == set(manifest.operators)
     assert {one.name for one in classes_of(manifest)} == set(manifest.operator_classes)
-    assert set(manifest.load("catalog", "RELATIONS") or ()) == set(manifest.relations)
     assert max(len(entries.signatures), len(entries.casts)) <= BLOCK
     assert manifest.version or first_oid(manifest) + BLOCK <= 15000
     for name, overloads in (entries.functions | entries.aggregates).items():

@@ -19,8 +19,8 @@ from exdbsql.schema.catalogs.declarations import (
 )
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
-from exdbsql.schema.model.row_types import system_columns, system_row_type
 from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names
+from exdbsql.schema.model.row_types import row_type, system_columns, system_table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, OID, SqlType
 
@@ -82,7 +82,8 @@ def _catalog_scan(binder: "FromBinder", node: syntax.TableRef, alias: str, rel: 
     if relation.is_restricted:
         context.requirements.append(Requirement(ObjectKey(relation.kind, stored), "SELECT"))
     source = _add(binder, node, alias, rel, relation.oid, [(one.name, one.type) for one in system_columns(relation)])
-    source.schemas, source.used, source.row_type = (relation.schema,), read.used, system_row_type(relation)
+    source.schemas, source.used = (relation.schema,), read.used
+    source.row_type = row_type(table) if (table := system_table(stored)) else None
     if relation.session:  # The use of ``txn.`` tells the planner that the rows depend on the session's state.
         template = "system_rows(txn and txn.given_values.settings)"
         return _scan(rel, relation.name, len(relation.attributes), read.of_session, template)

@@ -9,6 +9,7 @@ from exdbsql.engine.query.catalog.information_schema.routines import routine_key
 from exdbsql.engine.query.catalog.information_schema.types import collations
 from exdbsql.engine.query.catalog.information_schema.visibility import ON_COLUMNS, is_enabled, key_of
 from exdbsql.engine.query.catalog.procedures import Procedures
+from exdbsql.engine.query.catalog.roles import acl_items
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
 from exdbsql.schema.model.access import PUBLIC, Acl, initial_acl
 
@@ -84,7 +85,9 @@ def usage_privileges(source: CatalogSource) -> NamedRows:
             **named("object", name_in(one, "collation")), object_type="COLLATION", grantor=roles[one["owner_oid"]],
             grantee="PUBLIC", privilege_type="USAGE", is_grantable="NO",
         )  # fmt: skip
-    for name in (*source.domains, *source.sequences):
+    # PostgreSQL omits a sequence that still has its initial privileges.
+    sequences = (name for name in source.sequences if acl_items(source.access, key_of(source, name)))
+    for name in (*source.domains, *sequences):
         for one in _grants_on(source, name, "object"):
             if one["privilege_type"] == "USAGE":
                 yield one | row(object_type="DOMAIN" if name in source.domains else "SEQUENCE")

@@ -40,8 +40,11 @@ def domains(source: CatalogSource) -> NamedRows:
     """The domains."""
     for name, domain in source.domains.items():
         if sees(source, name):
+            base = type_descriptor(source, domain.base, None)
+            if domain.base.is_array:  # Only this view does not say ARRAY.
+                base["data_type"] = domain.base.name if base["udt_schema"] == "pg_catalog" else "USER-DEFINED"
             yield row(
-                **named("domain", source.full_name(name)), **type_descriptor(source, domain.base, None),
+                **named("domain", source.full_name(name)), **base,
                 domain_default=domain.default and source.expression_sql(domain.default, None), dtd_identifier="1",
             )  # fmt: skip
 
@@ -73,7 +76,8 @@ def data_type_privileges(source: CatalogSource) -> NamedRows:
 def element_types(source: CatalogSource) -> Rows:
     """The elements of the type descriptors of arrays."""
     for one in data_type_privileges(source):
-        if element := one.get("element_oid"):
+        has_domain = one["object_type"] == "TABLE" and "domain_name" in one
+        if (element := one.get("element_oid")) and not has_domain:
             yield row(
                 **named("object", name_in(one, "object")), object_type=one["object_type"],
                 collection_type_identifier=one["dtd_identifier"], **type_identity(source, element),
