@@ -188,8 +188,8 @@ class SqlType:
 
     @property
     def is_text(self) -> bool:
-        """Whether this is text, character varying, character, name or "char"."""
-        return self.name in ("text", "character varying", "character", "name", '"char"')
+        """Whether this is text, character varying, character, name, "char" or aclitem."""
+        return self.name in ("text", "character varying", "character", "name", '"char"', "aclitem")
 
     @property
     def is_oid_alias(self) -> bool:

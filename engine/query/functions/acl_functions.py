@@ -2,13 +2,13 @@
 
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.registry import Module
+from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function, calling
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.model.access import Access
 from exdbsql.schema.types.acl_items import LETTERS, AclItem
-from exdbsql.schema.types.sql_types import BOOLEAN, OID, TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import BOOLEAN, OID, TEXT, VARCHAR, SqlType, array_of
 from exdbsql.schema.values.array import Array
 
 ACLITEM: Final = SqlType("aclitem")
@@ -71,6 +71,10 @@ MODULE: Final = Module(
             names=(("makeaclitem", _make),), volatility="stable",
         ),
         calling("aclcontains", (array_of(ACLITEM), ACLITEM), BOOLEAN, acl_contains),
+    ],
+    casts=[
+        *(Cast.by(string, ACLITEM, CastContext.EXPLICIT, "coerce_aclitem", ACLITEM.coerce) for string in (TEXT, VARCHAR)),
+        Cast(ACLITEM, TEXT, CastContext.IMPLICIT),
     ],
     operators=[calling("@>", (array_of(ACLITEM), ACLITEM), BOOLEAN, acl_contains)],
 )  # fmt: skip

@@ -112,7 +112,9 @@ def test_an_aclitem_is_also_text(con):
 def test_replication_on_three_nodes(tmp_path):
     with nodes(tmp_path, ranks=(1, 0, 0)) as cluster:
         leader, follower = cluster.connect(0), cluster.connect(1)
-        followers = "SELECT application_name, replay_lsn > '0/0', replay_lag < '1 h' FROM pg_stat_replication ORDER BY 1"
+        followers = (
+            "SELECT application_name, replay_lsn > '0/0', replay_lag < '1 h' FROM pg_stat_replication ORDER BY 1"
+        )
         eventually(lambda: rows(leader, followers) == [("node 1", True, True), ("node 2", True, True)])
         assert rows(follower, "SELECT status, sender_host FROM pg_stat_wal_receiver") == [("streaming", "127.0.0.1")]
         assert rows(follower, followers) == rows(leader, "TABLE pg_stat_wal_receiver") == []

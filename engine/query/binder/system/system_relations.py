@@ -19,8 +19,8 @@ from exdbsql.schema.catalogs.declarations import (
 )
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
-from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names
 from exdbsql.schema.model.row_types import row_type, system_columns, system_table
+from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, OID, SqlType
 
