@@ -34,7 +34,7 @@ from exdbsql.schema.values.record import Shape
 
 NAME_CONVERSION: Final = "object_name"
 """The name of a `Call` that reads or prints a type such as regclass."""
-_SHORT_STRINGS: Final = (NAME.name, CHAR.name)
+_RESTRICTED_STRINGS: Final = (NAME.name, CHAR.name, "aclitem")
 _RANK: Final = {t.name: float(rank) for rank, t in enumerate(NUMBER_LADDER)}
 _RANK[OID.name] = _RANK[BIGINT.name] + 0.5
 
@@ -92,7 +92,7 @@ def first_string_type(types: Sequence[SqlType | None]) -> SqlType | None:
     first = known[0]
     if all(t == first for t in types):
         return first
-    if (first.element or first) == CHAR and any(t != first for t in known):
+    if (first.element or first).name in (CHAR.name, "aclitem") and any(t != first for t in known):
         return first.represented_as
     name = next((t for t in known if (t.element or t) == NAME), None)
     return first.unconstrained if name is None or (first.element or first) == TEXT else name
@@ -204,7 +204,7 @@ def convert(expr: Expr, target: SqlType) -> Expr:
         source = expr.known_type
     if target == NAME and not source.is_text:
         expr, source = convert(expr, TEXT), TEXT
-    if is_same_type(source, target) or (source.is_text and target.is_text and target.name not in _SHORT_STRINGS):
+    if is_same_type(source, target) or (source.is_text and target.is_text and target.name not in _RESTRICTED_STRINGS):
         return expr
     if source.is_record and target.is_record:
         if not target.is_composite:
@@ -235,7 +235,7 @@ def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tupl
         return cast.template.replace("{length}", str(target.length)), cast.checked, cast.names
     if source.is_record and target.is_record and _can_convert_row(source, target):
         return ("to_row({0})", False, (("to_row", target.coerce),)) if target.is_composite else ("{0}", False, ())
-    if target == CHAR:
+    if target.name in (CHAR.name, "aclitem"):
         raise TypeError(f"{source} to {target}")
     if target.is_text:
         template, names = _to_text(source)

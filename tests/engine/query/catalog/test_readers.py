@@ -36,7 +36,7 @@ CREATE CONSTRAINT TRIGGER checked AFTER UPDATE OF n ON item FOR EACH ROW EXECUTE
 COMMENT ON INDEX doubled IS 'index'; COMMENT ON INDEX item_pkey IS 'key'; COMMENT ON COLUMN item.n IS 'column';
 COMMENT ON CONSTRAINT apart ON shelf IS 'constraint'; COMMENT ON TRIGGER checked ON item IS 'trigger';
 COMMENT ON FUNCTION twice IS 'function'; CREATE TEMP TABLE scratch (id serial PRIMARY KEY);
-INSERT INTO item (n) VALUES (1)
+INSERT INTO item (n) VALUES (1); CREATE POLICY everyone ON other.item USING (true)
 """
 
 
