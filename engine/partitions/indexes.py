@@ -1,11 +1,9 @@
 """Matches the indexes of the tables in a partition tree by their definitions. The name None is a primary key."""
 
-from collections.abc import Hashable
-
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.partitions.tree import PartitionTree
 
-Signatures = dict[str | None, Hashable]
+Signatures = dict[str | None, tuple[object, ...]]
 
 
 def signatures(store: TableStore) -> Signatures:

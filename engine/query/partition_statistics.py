@@ -9,7 +9,7 @@ from typing import Any
 
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.engine.partitions.indexes import common_signatures, counterparts, signatures
+from exdbsql.engine.partitions.indexes import Signatures, common_signatures, counterparts, signatures
 from exdbsql.engine.partitions.tree import PartitionTree, tree_of
 from exdbsql.engine.query.binder.index_matching import BoundIndex, bound_index
 from exdbsql.engine.query.questions import Buffers, size_answer
@@ -85,7 +85,7 @@ class PartitionStatistics:
 
     def entries(self, name: str) -> int:
         """The sum of the leaves' distinct keys in an index of the table."""
-        wanted = {one: signature for one, signature in self._common.items() if one == name}
+        wanted: Signatures = {name: self._common[name]}
         indexes = [leaf.store.indexes[str(counterparts(wanted, leaf.store)[name])] for leaf in self.tree.leaves]
         return sum(index.store.distinct(index, index.width) or 0 for index in indexes)
 

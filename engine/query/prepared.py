@@ -18,11 +18,11 @@ from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.questions import Execution
-from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.semantics.context import Slot
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, groups_to_try
 from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
+from exdbsql.engine.query.statistics import DatabaseStatistics
 from exdbsql.engine.query.variants import Run
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.engine.txn.table_scan import reads_disk
@@ -52,7 +52,7 @@ class FreshPlan(NamedTuple):
     """A plan for EXPLAIN, with the statistics that it was chosen by."""
 
     bound: BoundStatement
-    statistics: Statistics
+    statistics: DatabaseStatistics
     call: Run
     listing: Callable[[], str]
 

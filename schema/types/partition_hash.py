@@ -69,7 +69,7 @@ def _of_numeric(value: Any) -> int:
     count, weight, sign = unpack_from("!HhH", data)
     if not count:
         return _SEED if sign >= _SPECIAL_NUMERIC else _SEED - 1
-    return (hash_bytes(pack(f"<{count}H", *unpack_from(f"!{count}H", data, 8)), _SEED) ^ weight) & _MASK
+    return (hash_bytes(pack(f"<{count}H", *unpack_from(f"!{count}H", data, 8)), _SEED) ^ int(weight)) & _MASK
 
 
 def _of_text(value: str) -> int:

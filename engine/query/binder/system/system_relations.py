@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
+from exdbsql.engine.query.binder.system.partition_columns import leaf_oid
 from exdbsql.engine.query.catalog.readers import CatalogReader
 from exdbsql.engine.query.catalog.relations import SEQUENCE_COLUMNS, is_required
 from exdbsql.engine.query.catalog.source import CatalogSource
@@ -141,6 +142,8 @@ def _table_oid(context: StatementContext, source: Source, node: syntax.ColumnRef
     table = source.table
     if table is None:
         return context.made.get(f"tableoid {source.rel}")
+    if table.partition_key is not None and source.system is not None:
+        return leaf_oid(context, source, node)
     # The value depends on a column, so that it is NULL where an outer join found no row.
     required = [i for i, column in enumerate(table.columns) if is_required(table, column)]
     if required:
