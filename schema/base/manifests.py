@@ -31,6 +31,7 @@ class Manifest:
         overloaded: those of an extension's `functions` whose names every database has too.
         scalar_method: the index method of all its operator classes, if they are the defaults for core types.
         refused: the names of functions that PostgreSQL's version has and this one lacks. A call raises 0A000.
+        oid_count: the number of OIDs that are reserved for its routines and operators.
     """
 
     package: str
@@ -46,6 +47,7 @@ class Manifest:
     scalar_method: str | None = None
     overloaded: tuple[str, ...] = ()
     refused: tuple[str, ...] = ()
+    oid_count: int = 300
 
     def load(self, module: str, attribute: str) -> Any:
         """Return an attribute of one of the folder's modules, or None if the folder has no such module."""

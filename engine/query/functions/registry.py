@@ -14,7 +14,7 @@ from enum import Enum
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from exdbsql.schema.base.manifests import Manifest, extensions, listing, manifests
+from exdbsql.schema.base.manifests import Manifest, listing, manifests
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -25,8 +25,6 @@ _FIRST_ROUTINE_OID: Final = 7000
 _FIRST_FOLDER_OID: Final = 9500
 _FIRST_EXTENSION_OID: Final = 2**30 + 2**16
 """Above the OIDs that are derived from the names of the user's objects."""
-BLOCK: Final = 1000
-"""The number of OIDs that a folder has."""
 _CORE_SYMBOLS: Final = frozenset(("||", "~", "~*", "~~", "~~*", "+", "-", "*", "/", "&", "|", "#", "<<", ">>"))
 """The operators whose meaning for strings and untyped literals no folder changes."""
 
@@ -155,9 +153,9 @@ def first_oid(folder: Manifest | None) -> int:
     """The first OID of the block for a folder's routines and operators, and for its casts. None stands for the core."""
     if folder is None:
         return _FIRST_ROUTINE_OID
-    if folder.version is None:
-        return _FIRST_FOLDER_OID + BLOCK * [one for one in manifests() if one.version is None].index(folder)
-    return _FIRST_EXTENSION_OID + BLOCK * list(extensions()).index(folder.name)
+    alike = [one for one in manifests() if (one.version is None) == (folder.version is None)]
+    start = _FIRST_FOLDER_OID if folder.version is None else _FIRST_EXTENSION_OID
+    return start + sum(one.oid_count for one in alike[: alike.index(folder)])
 
 
 def folder_of(kind: SqlType | None) -> Manifest | None:
@@ -226,7 +224,7 @@ class Registry(Entries):
 
     def signature(self, oid: int) -> Signature | None:
         """The routine or operator with an OID."""
-        owner = next((self.of(one) for one in manifests() if 0 <= oid - first_oid(one) < BLOCK), self)
+        owner = next((self.of(one) for one in manifests() if 0 <= oid - first_oid(one) < one.oid_count), self)
         return owner.signatures.get(oid)
 
     def named(self, name: str) -> Iterator[tuple[Manifest | None, int, Signature]]:

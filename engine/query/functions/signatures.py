@@ -226,7 +226,7 @@ def _element(kinds: Sequence[Kind], types: Sequence[SqlType | None]) -> SqlType 
             found.append(t)
         else:
             found.append(t.unconstrained)
-    if found and all(t.is_text for t in found) and found[0] != CHAR:
+    if found and all(t.is_text for t in found) and found[0].name not in (CHAR.name, "aclitem"):
         return found[0]  # the character types convert to each other, and PostgreSQL then keeps the first
     return common_type(found)
 

@@ -139,7 +139,11 @@ def reader_of(literal: Literal, target: SqlType | None) -> Callable[[str], Any] 
     """What makes a value of type `target` from the lifted value of such a literal; None if it is one already."""
     if literal.type is not None:
         return plain_numeric if literal.type == NUMERIC else None
-    return target.parse if target is not None and (not target.is_text or target.name in ("name", '"char"')) else None
+    return (
+        target.parse
+        if target is not None and (not target.is_text or target.name in ("name", '"char"', "aclitem"))
+        else None
+    )
 
 
 def read_number(text: str, start: int) -> Literal:

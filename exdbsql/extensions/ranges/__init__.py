@@ -23,6 +23,7 @@ MANIFEST: Final = Manifest(
     "ranges",
     None,
     "ranges of numbers, dates and timestamps",
+    oid_count=800,
     types=_TYPES,
     functions=(*_TYPES, *_FUNCTIONS),
     operators=tuple(OPERATOR_FUNCTIONS),

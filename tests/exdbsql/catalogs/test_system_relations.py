@@ -36,8 +36,10 @@ def test_each_declaration_has_one_source_of_rows():
 def test_every_relation_can_be_read_in_binary(ours):
     ours.execute("CREATE TABLE twice AS SELECT 1 AS n FROM generate_series(1, 2); GRANT SELECT ON twice TO PUBLIC")
     for one in system_relations().values():
-        query = f"SELECT * FROM {one.schema}.{one.name} LIMIT 3"
-        assert len(ours.execute(query, binary=True).fetchall()) == len(ours.execute(query).fetchall()), one.name
+        query = f"SELECT * FROM {one.schema}.{one.name} LIMIT %s"
+        assert len(ours.execute(query, [3], binary=True).fetchall()) == len(ours.execute(query, [3]).fetchall()), (
+            one.name
+        )
 
 
 def test_row_types_and_views_survive_a_restart(tmp_path):

@@ -9,7 +9,7 @@ import pytest
 from exdbsql.engine.mvcc.index_methods import classes_of
 from exdbsql.engine.query.binder.functions.calls import FORMS, is_built_in_function
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
-from exdbsql.engine.query.functions.registry import BLOCK, REGISTRY, first_oid
+from exdbsql.engine.query.functions.registry import REGISTRY, first_oid
 from exdbsql.engine.query.functions.signatures import takes_extension_type
 from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.types.registry import TYPES
@@ -83,8 +83,8 @@ def test_a_manifest_lists_what_its_modules_provide(manifest):
     assert not manifest.version or set(manifest.overloaded) == set(filter(is_built_in_function, manifest.functions))
     assert set(entries.operators) == set(manifest.operators)
     assert {one.name for one in classes_of(manifest)} == set(manifest.operator_classes)
-    assert max(len(entries.signatures), len(entries.casts)) <= BLOCK
-    assert manifest.version or first_oid(manifest) + BLOCK <= 15000
+    assert max(len(entries.signatures), len(entries.casts)) <= manifest.oid_count
+    assert manifest.version or first_oid(manifest) + manifest.oid_count <= 15000
     for name, overloads in (entries.functions | entries.aggregates).items():
         is_core = any(name in names for names in (REGISTRY.functions, AGGREGATE_NAMES, FORMS))
         assert not is_core or all(map(takes_extension_type, overloads)), name
