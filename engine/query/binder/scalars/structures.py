@@ -86,7 +86,7 @@ def subscript(binder: ExpressionBinder, node: syntax.Subscript) -> Expr:
         return _member(binder, arg, positions)
     if keyed := keyed_subscripts.bind(binder, arg, node.indexes):
         return keyed
-    if arg.type is NAME and len(positions) == 1 and not has_slice:
+    if arg.type == NAME and len(positions) == 1 and not has_slice:
         return Call(CHAR, True, "subscript", "{0}[{1}:][:1]", (arg, _index(binder, positions[0], arg)))
     if arg.type is None or arg.type.element is None:
         raise binder.context.error(
