@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from exdbsql.schema.model.dependencies import structural_terms, textual_terms
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.partition_members import row_triggers
+from exdbsql.schema.model.policy_printer import row_security_sql
 from exdbsql.schema.model.routine_printer import (
     create_routine_sql,
     routine_comment_sql,
@@ -97,4 +98,5 @@ def triggers_sql(dictionary: "Dictionary") -> list[str]:
             else:
                 found += [create, *changes]
     found += of_copies
+    found += [sql for entry in sorted(dictionary.policies.items()) for sql in row_security_sql(*entry)]
     return [f"{sql};" for sql in found]

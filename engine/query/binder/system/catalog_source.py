@@ -100,7 +100,7 @@ class BoundSource(CatalogSource):
         context.node_types = {} if self.names.extensions else None
         scope = Scope(context)
         if table is not None:
-            for alias in aliases or (table.name,):
+            for alias in aliases or (bare_name(table.name),):
                 scope.add(table_source(table, alias, context.new_rel()))
         assert isinstance(parsed.tree, syntax.Select)
         nodes = [target.value for target in parsed.tree.targets]
