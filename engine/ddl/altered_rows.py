@@ -100,6 +100,7 @@ class Action:
         has_layouts: the database has feature level 3.
         proven_keys: the foreign keys of `new` that hold for the committed rows of all nodes.
         narrowed_by: the partition, at or above the table, whose constraint the action narrows. It changes nothing else.
+        is_detached: the table leaves a partition tree. A new store keeps out the rows that older plans route to it.
     """
 
     statement: DdlStatement
@@ -113,6 +114,7 @@ class Action:
     has_layouts: bool
     proven_keys: tuple[ForeignKey, ...] = ()
     narrowed_by: Table | None = None
+    is_detached: bool = False
 
     def row_change(self, transaction: object = None) -> RowChange:
         """The compiled function that converts and validates a row. Unchanged rows still satisfy the earlier checks."""
@@ -168,10 +170,15 @@ class Action:
         return tuple(one for one, names in reads.items() if names and names <= added)
 
     @property
+    def changes_bounds(self) -> bool:
+        """Whether a row that was routed to the table before the action may no longer belong there."""
+        return self.narrowed_by is not None or self.is_detached
+
+    @property
     def needs_rewrite(self) -> bool:
         """Whether the stored table must be replaced. Index expressions are bound to the types and schemas they name."""
         return (
-            self.narrowed_by is not None
+            self.changes_bounds
             or needs_rebuild(self.old, self.new)
             or (
                 isinstance(self.statement, AlterType | NamespaceStatement)

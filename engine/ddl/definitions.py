@@ -27,7 +27,6 @@ from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_changes import detached_leaves
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.model.triggers import Trigger
@@ -296,9 +295,9 @@ def _take_over(database: SchemaOwner, store: TableStore) -> None:
 
 
 def with_new_triggers(before: Dictionary, schema_change: SchemaChange) -> list[TableStore]:
-    """The tables that are detached or gain a trigger. Their earlier writers must not commit, as after a rename."""
+    """The tables on which a trigger begins to fire. Their earlier writers must not commit, as after a rename."""
     made = schema_change.made
-    return [schema_change.stores[one] for one in detached_leaves(before, made) if one in schema_change.stores] + [
+    return [
         schema_change.stores[made.tables[name].id]
         for name in sorted(before.triggers.changed_keys(made.triggers))
         if name in made.tables and not _effects(made, name) <= _effects(before, name)

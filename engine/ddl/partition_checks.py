@@ -9,7 +9,7 @@ from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.schema.errors import DdlNotSupportedError, IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_changes import deciding_bounds, narrowed_leaves
+from exdbsql.schema.model.partition_changes import deciding_bounds, detached_leaves, narrowed_leaves
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.sqlstate import CHECK_VIOLATION
 
@@ -39,8 +39,8 @@ def refuse_narrowing(leaf: Table) -> DdlNotSupportedError:
 
 
 def has_validated_bounds(validated: Dictionary, base: Dictionary, made: Dictionary, own: set[str]) -> bool:
-    """Whether statements that are replayed on `base` narrow only their `own` tables, and those as in `validated`."""
-    leaves = filter(None, map(made.table_by_id, narrowed_leaves(base, made)))
+    """Whether statements that are replayed on `base` give only their `own` tables other bounds, as in `validated`."""
+    leaves = filter(None, map(made.table_by_id, {*narrowed_leaves(base, made), *detached_leaves(base, made)}))
     return all(
         leaf.name in own and deciding_bounds(made, leaf) == deciding_bounds(validated, validated.tables[leaf.name])
         for leaf in leaves

@@ -32,7 +32,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_changes import narrowed_leaves
+from exdbsql.schema.model.partition_changes import detached_leaves, narrowed_leaves
 from exdbsql.schema.model.table import REPLICATED, Table
 from exdbsql.schema.sqlstate import INVALID_COLUMN_DEFINITION
 
@@ -90,8 +90,9 @@ def _with_tables(
 ) -> PrivateCatalog:
     before = catalog.dictionary
     changed = _changed_by(statement, before, made)
-    narrowed = {} if isinstance(statement, AlterType) else narrowed_leaves(before, made)  # A label keeps its rows.
-    for table_id in sorted(narrowed.keys() - {new.id for _, new in changed if new is not None}):
+    keeps_rows = isinstance(statement, AlterType)  # A renamed label only changes the text of a bound.
+    narrowed, detached = ({}, set()) if keeps_rows else (narrowed_leaves(before, made), detached_leaves(before, made))
+    for table_id in sorted({*narrowed, *detached} - {new.id for _, new in changed if new is not None}):
         changed.append((before.table_by_id(table_id), made.table_by_id(table_id)))
     if not changed:
         return replace(catalog, dictionary=made)
@@ -102,7 +103,7 @@ def _with_tables(
             rows_differ = in_cluster and is_shared and new.kind is not REPLICATED
             has_layouts = transaction._database.records_layouts
             proven = proven_keys(catalog, new) if rows_differ else ()
-            facts = is_shared, rows_differ, catalog.base, has_layouts, proven, narrowed.get(new.id)
+            facts = is_shared, rows_differ, catalog.base, has_layouts, proven, narrowed.get(new.id), new.id in detached
             actions.append(Action(statement, before, old, made, new, *facts))
         elif new is not None:
             own[new.id] = rebuilt(TableStore(new, 0, sized=transaction.counts_memory), new, made, {}, 0)
@@ -129,7 +130,7 @@ def _after_action(transaction: "Transaction", catalog: PrivateCatalog, action: A
     old, new, store = action.old, action.new, catalog.store_of(action.old)
     if (
         store.is_committed
-        and action.narrowed_by is None
+        and not action.changes_bounds
         and is_same_table(old, new)
         and action.before.indexes_of(old.name) == action.made.indexes_of(new.name)
         and not computes_values(action.statement, action.before, old)

@@ -48,10 +48,10 @@ def narrowed_leaves(before: "Dictionary", made: "Dictionary") -> dict[int, Table
     return found
 
 
-def detached_leaves(before: "Dictionary", made: "Dictionary") -> list[int]:
+def detached_leaves(before: "Dictionary", made: "Dictionary") -> set[int]:
     """The IDs of the leaves that remain, but have left their place in a tree."""
     tops = [old for old, _ in _moved(before, made) if old is not None and old.partition_of is not None]
-    return sorted({leaf.id for top in tops for leaf in leaves_of(before, top) if made.table_by_id(leaf.id)})
+    return {leaf.id for top in tops for leaf in leaves_of(before, top) if made.table_by_id(leaf.id)}
 
 
 def deciding_bounds(dictionary: "Dictionary", table: Table) -> list[set[Bound]]:

@@ -17,7 +17,7 @@ def test_seeds(seeds):
     ("rule", "says"),
     [
         ("engine.ddl.ddl_commits._check_unchanged", "outside its bound"),
-        ("engine.ddl.definitions.detached_leaves", "a row is lost"),
+        ("engine.ddl.private_catalog.detached_leaves", "a row is lost"),
         ("schema.model.preconditions.relied_on_tables", "the tree is inconsistent"),
     ],
 )

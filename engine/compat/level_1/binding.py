@@ -16,7 +16,7 @@ from exdbsql.engine.query.binder.scalars import casts, rows, structures, whole_r
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder, Methods, binding_methods
 from exdbsql.engine.query.binder.system import catalog_functions, object_identifiers, system_columns, system_relations
 from exdbsql.engine.query.functions import output_forms, relative_dates, signatures
-from exdbsql.engine.query.functions.signatures import Resolved
+from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, IsDistinct
 from exdbsql.engine.query.ir.plan import Plan, SortKey, rewrite, used_rels
 from exdbsql.engine.query.semantics import alternatives, column_names, operators
@@ -26,7 +26,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import find_all
-from exdbsql.schema.types.sql_types import BYTEA, INTERVAL, NUMERIC, TEXT, TIME, SqlType, array_of
+from exdbsql.schema.types.sql_types import BIGINT, BYTEA, INTERVAL, NUMERIC, TEXT, TIME, SqlType, array_of
 
 Bind = Callable[[ExpressionBinder, Any], Expr]
 
@@ -36,6 +36,10 @@ _TAKE_AN_OID: Final = (
     *(f"pg_{of}_size" for of in ("relation", "table", "total_relation", "database")),
 )
 """A string constant is a number for these functions, and not a name."""
+_WITHOUT_PARTITIONS: Final = {
+    "pg_get_partkeydef": Function("pg_get_partkeydef", (BIGINT,), TEXT, "None", nullable=True),
+    "pg_partition_ancestors": Function("pg_partition_ancestors", (BIGINT,), BIGINT, "[]", rows=(("relid", BIGINT),)),
+}
 _KEYWORD_COLUMNS: Final = {
     "current_timestamp": "now",
     "current_catalog": "current_database",
@@ -135,6 +139,11 @@ def _call(bind: Bind, binder: ExpressionBinder, node: syntax.Call) -> Expr:
     name = node.name if is_own else standard_call(node).name
     if not is_own and name not in allow_list.function_names():
         LEVEL_1.refuse(f"the function {name}()")
+    if name in _WITHOUT_PARTITIONS and not is_own:
+        args = [binder.bind(arg) for arg in node.args]
+        if (found := resolve([_WITHOUT_PARTITIONS[name]], [arg.type for arg in args])) is not None:
+            call = operators.call_of(context, node, found, args)
+            return binder.set_call(node, call, found) if found.function.rows else call
     is_constant = [isinstance(arg, (syntax.String, syntax.Null)) for arg in node.args]
     if name == "substring" and all(is_constant[1:]) and any(isinstance(arg, syntax.Null) for arg in node.args[1:]):
         return binder.call(node, name, [binder.bind(arg) for arg in node.args])

@@ -6,6 +6,7 @@ from itertools import chain
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.definitions import constraints, domain_constraints
 from exdbsql.engine.query.catalog.extensions import members
+from exdbsql.engine.query.catalog.partitions import partition_dependencies
 from exdbsql.engine.query.catalog.policies import policies_in
 from exdbsql.engine.query.catalog.procedures import Procedures
 from exdbsql.engine.query.catalog.relations import defaults
@@ -68,6 +69,11 @@ def _of_relations(source: CatalogSource) -> _Edges:
                 _relation(source, table.name, at + 1),
                 "i" if table.columns[at].identity else "a",
             )
+
+
+def _of_partitions(source: CatalogSource) -> _Edges:
+    for catalog, oid, parent, kind in partition_dependencies(source):
+        yield _address(catalog, oid), _address(catalog, parent), kind
 
 
 def _of_types(source: CatalogSource) -> _Edges:
@@ -207,7 +213,7 @@ def _holder(source: CatalogSource, text: StoredText) -> _Address:
             return _address("pg_constraint", source.oid_of.constraint(owner.name, member))
         case "query":
             return _address("pg_rewrite", source.oid_of.rule(owner.name))
-        case "index":
+        case "index" | "key":
             return _relation(source, owner.name)
         case "domain default":
             return _address("pg_type", source.oid_of.type(owner))
@@ -240,6 +246,7 @@ def pg_depend(source: CatalogSource) -> Rows:
     """The rows of ``pg_depend``."""
     for edges in (
         _of_relations,
+        _of_partitions,
         _of_types,
         _of_defaults,
         _of_constraints,

@@ -150,7 +150,6 @@ def _functions() -> list[Function]:
             names=(("set_config", _set_config),),
             volatility="volatile",
         ),
-        _function("pg_get_partkeydef", (BIGINT,), TEXT, "None", nullable=True),
         _function("pg_encoding_to_char", (INTEGER,), TEXT, "({0} is not None and 'UTF8')"),
         _function("pg_char_to_encoding", (TEXT,), INTEGER, "(6 if {0}.upper() in ('UTF8', 'UTF-8') else -1)"),
         _function("getdatabaseencoding", (), TEXT, "'UTF8'"),
@@ -182,7 +181,6 @@ def _functions() -> list[Function]:
             "search_path({0})",
             names=(("search_path", _search_path),),
         ),
-        _function("pg_partition_ancestors", (BIGINT,), BIGINT, "[]", rows=(("relid", BIGINT),)),
     ]
     return made
 

@@ -10,7 +10,7 @@ from typing import Final
 from exdbsql.engine.query.functions.registry import Module, Signature
 from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS
 from exdbsql.schema.types.identifier_types import OID_ALIASES
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, OID, TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, OID, REGCLASS, TEXT, SqlType, array_of
 
 Overloads = tuple[tuple[SqlType, ...], ...]
 _RELATION: Final = ((TEXT,), (OID,))
@@ -25,6 +25,8 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "pg_get_viewdef": ((*_RELATION, (TEXT, BOOLEAN), (OID, BOOLEAN), (OID, INTEGER)), TEXT),
     "pg_describe_object": (((OID, OID, INTEGER),), TEXT),
     "pg_get_triggerdef": (((OID,), (OID, BOOLEAN)), TEXT),
+    **{f"pg_get_{what}def": (((OID,),), TEXT) for what in ("partkey", "partition_constraint")},
+    **{f"pg_partition_{what}": (((REGCLASS,),), REGCLASS) for what in ("root", "ancestors", "tree")},
     "pg_get_functiondef": (((OID,),), TEXT),
     **{f"pg_get_function_{of}": (((OID,),), TEXT) for of in ("arguments", "identity_arguments", "result", "sqlbody")},
     "pg_get_function_arg_default": (((OID, INTEGER),), TEXT),
@@ -54,12 +56,20 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "pg_indexam_has_property": (((OID, TEXT),), BOOLEAN),
     "oidvectortypes": (((array_of(OID),),), TEXT),
 }
+SET_COLUMNS: Final = {
+    "pg_partition_ancestors": (("relid", REGCLASS),),
+    "pg_partition_tree": (("relid", REGCLASS), ("parentrelid", REGCLASS), ("isleaf", BOOLEAN), ("level", INTEGER)),
+}
+"""The columns of those that return sets."""
 
 
 def _declared() -> Iterator[Signature]:
     for name, (overloads, result) in SIGNATURES.items():
         for args in overloads:
-            yield Signature(name, tuple(t.name for t in args), result.name, volatility="s")
+            returned = "record" if len(SET_COLUMNS.get(name, ())) > 1 else result.name
+            yield Signature(
+                name, tuple(t.name for t in args), returned, volatility="s", returns_set=name in SET_COLUMNS
+            )
     yield from (Signature(f"to_{kind}", (TEXT.name,), kind, volatility="s") for kind in OID_ALIASES)
     yield from _named_by_catalogs()
 

@@ -203,7 +203,9 @@ class EngineMachine:
         """Of every replicated table and the dictionary."""
         transaction = self.engine.begin(read_only=True)
         try:
-            kinds = {name: table.kind for name, table in self.engine.dictionary.tables.items()}
+            kinds = {
+                name: table.kind for name, table in self.engine.dictionary.tables.items() if not table.partition_key
+            }
             tables = sorted(name for name, kind in kinds.items() if kind is TableKind.REPLICATED)
             text = " ".join(table_digest(transaction, name) for name in tables)
         finally:

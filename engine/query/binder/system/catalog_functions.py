@@ -16,7 +16,7 @@ from exdbsql.engine.query.binder.system.role_functions import (
 from exdbsql.engine.query.binder.system.system_relations import catalog_source
 from exdbsql.engine.query.catalog.lookups import Lookups
 from exdbsql.engine.query.functions.conversions import convert
-from exdbsql.engine.query.functions.information_functions import SIGNATURES, Overloads
+from exdbsql.engine.query.functions.information_functions import SET_COLUMNS, SIGNATURES, Overloads
 from exdbsql.engine.query.functions.signatures import Function, resolve
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.semantics import operators
@@ -105,13 +105,18 @@ def _implementation(context: StatementContext, name: str) -> Any:
         )  # Columns have the privileges of their table.
     if name == "pg_get_userbyid":
         return partial(role_name, context.dictionary.access)
+    if name.startswith(("pg_partition_", "pg_get_part", "pg_get_expr")):
+        from exdbsql.engine.query.catalog.partition_functions import PartitionLookups
+
+        return getattr(PartitionLookups(catalog_source(context)), name)
     return getattr(lookups(context), name)
 
 
 def _information_function(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     name = node.name
     function = _once(binder.context, name, partial(_implementation, binder.context, name))
-    return replace(_call(binder, node, *SIGNATURES[name]), nullable=True, names=((name, function),))
+    call = replace(_call(binder, node, *SIGNATURES[name]), nullable=True, names=((name, function),))
+    return binder.set_value(node, call, SET_COLUMNS[name]) if name in SET_COLUMNS else call
 
 
 FORMS: Final[dict[str, Callable[[ExpressionBinder, syntax.Call], Expr]]] = {
