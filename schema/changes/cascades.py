@@ -4,11 +4,13 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.changes.alter_changes import drop_column, with_table
-from exdbsql.schema.changes.table_changes import release_sequences, views_reading
+from exdbsql.schema.changes.table_changes import drop_tables, release_sequences, views_reading
 from exdbsql.schema.changes.type_rules import indexes_with_type, tables_with_type, views_with_type
 from exdbsql.schema.model.ddl_statements import DropTable
 from exdbsql.schema.model.dependencies import user_type
-from exdbsql.schema.model.expressions import referenced_columns, referenced_types
+from exdbsql.schema.model.expressions import referenced_types
+from exdbsql.schema.model.partition_members import key_columns
+from exdbsql.schema.model.partition_tree import with_partitions
 from exdbsql.schema.model.table import Column, Table
 
 if TYPE_CHECKING:
@@ -24,8 +26,10 @@ def without_uses_of_type(dictionary: "Dictionary", name: str) -> "Dictionary":
         views=dictionary.views.without(views),
         indexes=dictionary.indexes.without(indexes),
     )
-    if keyed := tuple(one for one in tables_with_type(dictionary, name) if _is_in_key(dictionary.table(one), name)):
-        dictionary = dictionary.with_ddl(DropTable(keyed, cascade=True))
+    keyed = [one for one in map(dictionary.table, tables_with_type(dictionary, name)) if _is_in_key(one, name)]
+    dictionary = drop_tables(
+        dictionary, DropTable(tuple(one.name for one in with_partitions(dictionary, keyed)), cascade=True)
+    )
     for table_name in tables_with_type(dictionary, name):
         for column in dictionary.table(table_name).columns:
             if dictionary.table(table_name).has_column(column.name) and _is_of_type(column, name):
@@ -36,11 +40,9 @@ def without_uses_of_type(dictionary: "Dictionary", name: str) -> "Dictionary":
 
 def _is_in_key(table: Table, name: str) -> bool:
     """Whether the partition key of a table needs a type."""
-    return any(
-        _is_of_type(table.column(column), name) or name in referenced_types(part.expression or "NULL")
-        for part in (table.partition_key.parts if table.partition_key else ())
-        for column in (referenced_columns(part.expression) if part.expression else [part.name])
-    )
+    parts = table.partition_key.parts if table.partition_key else ()
+    in_casts = any(name in referenced_types(part.expression) for part in parts if part.expression)
+    return in_casts or any(_is_of_type(table.column(one), name) for one in key_columns(table))
 
 
 def _is_of_type(column: Column, name: str) -> bool:

@@ -19,6 +19,7 @@ from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import DropColumn
 from exdbsql.schema.model.dependencies import Member, declared_members
 from exdbsql.schema.model.extensions import mentioned_extensions, providers
+from exdbsql.schema.model.partition_members import key_columns
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.routine_lookup import support_calls, support_functions
 from exdbsql.schema.model.routines import Routine
@@ -94,8 +95,11 @@ def without_dependents(dictionary: "Dictionary", uses: Iterable[Use]) -> "Dictio
             change = ddl.AttributeChange("drop", member, None, True)
             dictionary = dictionary.with_ddl(ddl.AlterType(owner.name, ddl.ChangeAttributes((change,))))
         elif place == "column" and owner.query is None:
-            if owner.partition_of is None:  # The root drops the column of its partitions.
-                dictionary = dictionary.with_ddl(ddl.AlterTable(owner.name, (DropColumn(member, True, True),)))
+            if member in key_columns(owner):
+                dictionary = dictionary.with_ddl(ddl.DropTable((owner.name,), True, True))
+            dictionary = dictionary.with_ddl(
+                ddl.AlterTable(owner.name, (DropColumn(member, True, True),), True, is_step=True)
+            )
         else:
             dictionary = without_uses(dictionary, [Use(owner, {**_LIKE, "column": "query"}.get(place, place), member)])
     return dictionary

@@ -1,13 +1,20 @@
-"""Finds the indexes and triggers that the tables of a partition tree share."""
+"""Finds the key columns, indexes and triggers that the tables of a partition tree share."""
 
 from typing import TYPE_CHECKING
 
+from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.partition_tree import copy_of, partitions_of
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import Trigger
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
+
+
+def key_columns(table: Table) -> list[str]:
+    """The columns that the partition key of a table reads."""
+    parts = table.partition_key.parts if table.partition_key else ()
+    return [name for one in parts for name in (referenced_columns(one.expression) if one.expression else [one.name])]
 
 
 def index_subtree_of(dictionary: "Dictionary", table: Table, name: str) -> list[tuple[Table, str]]:

@@ -1,7 +1,7 @@
 """Binds and validates partition keys."""
 
 from exdbsql.engine.query.binder.definitions import ROW_REL, new_expression
-from exdbsql.engine.query.definitions.expression_checks import needs_transaction
+from exdbsql.engine.query.definitions.expression_checks import is_volatile
 from exdbsql.engine.query.definitions.index_functions import part_types
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.schema import sqlstate
@@ -44,7 +44,7 @@ def check_partition_key(dictionary: Dictionary, table: Table) -> None:
 
 def _check_expression(dictionary: Dictionary, table: Table, text: str) -> None:
     _, _, value = new_expression(text, dictionary, table, ROW_REL, "an index expression")
-    if needs_transaction(value) or evaluated_in_utc(value) != value:
+    if is_volatile(value) or evaluated_in_utc(value) != value:
         message = "functions in partition key expression must be marked IMMUTABLE"
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
     if not referenced_columns(text):

@@ -11,7 +11,8 @@ from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.partition_tree import subtree_of
+from exdbsql.schema.model.partition_changes import detached_leaves, narrowed_leaves
+from exdbsql.schema.model.partition_tree import partitions_of, subtree_of
 from exdbsql.schema.sqlstate import OBJECT_IN_USE
 
 if TYPE_CHECKING:
@@ -134,3 +135,8 @@ def check_definitions_kept(txn: "Transaction", before: Dictionary) -> None:
             check_not_in_use(txn, (name,), "ALTER TABLE", before)
         elif len(after.indexes_of(name)) > len(before.indexes_of(name)):
             check_not_in_use(txn, (name,), "CREATE INDEX")
+        elif table.is_in_partition_tree and (
+            partitions_of(before, table) != partitions_of(after, table)
+            or table.id in (*narrowed_leaves(before, after), *detached_leaves(before, after))
+        ):
+            check_not_in_use(txn, (name,), "change the partitions of", before)

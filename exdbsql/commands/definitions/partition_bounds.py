@@ -41,9 +41,9 @@ def _evaluated(session: CommandSession, name: str, bound: Bound) -> Bound:
 
 def _literal(session: CommandSession, expression: str, kind: SqlType) -> str | None:
     is_literal, value = literal_value(parse_expression(expression))
-    if not is_literal:
+    if not is_literal or (kind.is_temporal and isinstance(value, str) and value.isalpha()):  # such as 'today'
         cast = "::text" if kind.is_text else f"::{kind}" if kind.is_temporal else ""
-        rows = session.run(session.names.shown_sql(f"SELECT ({expression}){cast}"))[1]
+        rows = session.run(session.names.shown_sql(f"VALUES (({expression}){cast})"))[1]
         assert rows is not None
         value = rows[0][0]
     if value is None:

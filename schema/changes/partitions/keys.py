@@ -4,20 +4,12 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.model.expressions import referenced_columns
+from exdbsql.schema.model.partition_members import key_columns
 from exdbsql.schema.model.partitions import KeyPart
 from exdbsql.schema.model.table import Table
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
-
-
-def key_columns(table: Table) -> list[str]:
-    """The columns that the partition key of a table reads."""
-    parts = table.partition_key.parts if table.partition_key else ()
-    return [
-        name for part in parts for name in (referenced_columns(part.expression) if part.expression else [part.name])
-    ]
 
 
 def check_key_columns(table: Table) -> None:
