@@ -26,6 +26,8 @@ from exdbsql.schema.model.ddl_statements import (
     DropTrigger,
 )
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.partition_references import keys_from_rows, keys_to_rows
+from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.table import ONLY_CHECKS, ForeignKey, Table
@@ -36,13 +38,15 @@ def locks_of_change(
     dictionary: Dictionary, table: Table, assigned: Collection[str] | None, *, deletes: bool
 ) -> set[tuple[int, int]]:
     """The locks of a change and of its foreign key checks and actions. `assigned` is None for an insert."""
-    locks = {(table.id, modes.ROW_EXCLUSIVE_LOCK)}
-    for key in table.foreign_keys:
+    locks = {(one.id, modes.ROW_EXCLUSIVE_LOCK) for one in subtree_of(dictionary, table)}
+    if assigned and table.partition_key is not None:  # A row that moves is deleted and inserted.
+        assigned, deletes = None, True
+    for key in keys_from_rows(dictionary, table):
         if assigned is None or not set(assigned).isdisjoint(key.columns):
             locks.add((dictionary.tables[key.parent].id, modes.ROW_SHARE_LOCK))
     parents, seen = [table.name] if deletes or assigned else [], {table.name}
     for parent in parents:
-        for child, key in dictionary.referencing(parent):
+        for child, key in keys_to_rows(dictionary, parent):
             if parent == table.name and not deletes and set(assigned or ()).isdisjoint(key.parent_columns):
                 continue
             acts = key.on_update not in ONLY_CHECKS or (deletes and key.on_delete not in ONLY_CHECKS)

@@ -203,7 +203,9 @@ def check_references(
     Raises:
         ConflictError, IntegrityError: as `check_commit`.
     """
-    referencing = (store for store, _ in changes for one in links.outgoing.get(store, ()) if one.parent.reserved)
+    referencing = (
+        store for store, _ in changes for one in links.outgoing.get(store, ()) if one.parent.reserved or one.tree
+    )
     for store, key in relied_on(links, changes) if next(referencing, None) is not None else ():
         if store.reserved.key_taken(key, holder):
             raise constraints.pending_conflict(store, constraints.key_text(store, key))
@@ -242,6 +244,8 @@ def _with_origins(
     if database.in_cluster and store.kind is REPLICATED and not database.sends_keys:  # below feature level 3
         return writes
     origins = {key: origin for key, origin in transaction.origins.get(store, {}).items() if key != origin}
+    if departed := transaction.departures.get(store.definition.id):
+        origins[None] = tuple(departed)
     if isinstance(writes, SpilledWrites):
         writes.origins = origins
         return writes
@@ -276,7 +280,7 @@ def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[Ta
         The tables where something may be reserved, for `release`.
     """
     stores = [store for store, _ in changes]
-    stores += [one.parent for store, _ in changes for one in links.outgoing.get(store, ())]
+    stores += [end for store, _ in changes for one in links.outgoing.get(store, ()) for end in one.parent_stores]
     try:
         for store, writes in changes:
             if type(writes) is SpilledWrites:

@@ -13,6 +13,7 @@ from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, with
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import CreateTable, DropTable
+from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.references import referenced_relations
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
@@ -105,8 +106,8 @@ def _references(dictionary: "Dictionary", gone: set[str]) -> dict[str, list[str]
     """By table that stays, the foreign keys that reference one that goes."""
     found: dict[str, list[str]] = {}
     for parent in sorted(gone):
-        for child, key in dictionary.referencing(parent):
-            if child.name not in gone:
+        for child, key in keys_to_rows(dictionary, parent):
+            if child.name not in gone and key.name not in found.get(child.name, ()):
                 found.setdefault(child.name, []).append(key.name)
     return found
 

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions
 from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.partition_references import keys_from_rows, keys_to_rows
 from exdbsql.schema.model.partition_tree import ancestors_of, partitions_of, subtree_of
 from exdbsql.schema.model.search_path import ALL_NAMES, Names
 from exdbsql.schema.model.table import ONLY_CHECKS
@@ -108,10 +109,10 @@ def _relatives(dictionary: Dictionary, names: Iterable[str]) -> set[str]:
 
 def _linked(dictionary: Dictionary, table: str, *, removes: bool) -> Iterator[str]:
     """The tables that the foreign key checks and actions of a change can reach."""
-    yield from (key.parent for key in dictionary.tables[table].foreign_keys)
+    yield from (key.parent for key in keys_from_rows(dictionary, dictionary.tables[table]))
     seen, parents = {table}, [table] if removes else []
     for parent in parents:
-        for child, key in dictionary.referencing(parent):
+        for child, key in keys_to_rows(dictionary, parent):
             yield child.name
             if child.name not in seen and not {key.on_update, key.on_delete} <= ONLY_CHECKS:
                 seen.add(child.name)

@@ -15,7 +15,7 @@ from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree, tree_of
-from exdbsql.engine.txn.constraints import altered_table_conflict, partition_violation
+from exdbsql.engine.txn.constraints import partition_violation
 from exdbsql.engine.txn.moved_rows import note_departure
 from exdbsql.engine.txn.row_locks import Recheck, follow_moves, lock_rows, rechecked
 from exdbsql.engine.txn.transaction import Transaction
@@ -158,8 +158,6 @@ class PartitionWriter:
         """Compute the generated columns of the leaf, and test its NOT NULL and CHECK constraints."""
         leaf, txn = self.leaf, self._txn
         if (check := self._checks.get(leaf.number)) is None:
-            if not txn.can_read(leaf.store):
-                raise altered_table_conflict(leaf.table.name)
             check = self._checks[leaf.number] = txn.row_rules(leaf.store).accepted
         return check(row, txn) if leaf.from_root is None else in_root(leaf, check(leaf.from_root(row), txn))
 

@@ -53,7 +53,7 @@ from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import TEXT, XID
+from exdbsql.schema.types.sql_types import INTEGER, TEXT, XID
 
 C = TypeVar("C", Insert, Update, Delete, Merge)
 
@@ -78,7 +78,10 @@ class ChangeBinder:
         if isinstance(views.base, Table):
             self.table = views.base
             self.target = self._source(alias_of(node.table), context.new_rel())
-            self.scan = scan_of(self.target, keyed=self.table.primary_key is None)
+            keyed = self.table.primary_key is None or self.table.partition_key is not None
+            self.scan = scan_of(
+                self.target, keyed=keyed, only=(views.layers[-1].item if views.layers else node.table).only
+            )
         else:
             self.table = view_as_table(context.dictionary, views.base)
             self._read_view(node, views.base)
@@ -106,9 +109,9 @@ class ChangeBinder:
             checks = self.views.write_checks(self._written())
             self.row = replace(self.row, write_checks=(*self.row.write_checks, *checks))
 
-    def _written(self, xmax: Expr | None = None) -> Source:
+    def _written(self, xmax: Expr | None = None, leaf: Column | None = None) -> Source:
         written = self._source(self.target.alias, self.row.row_rel)
-        written.system = SystemColumns(None if self.target.system is None else self.target.system.row_id, xmax)
+        written.system = SystemColumns(None if self.target.system is None else self.target.system.row_id, xmax, leaf)
         return written
 
     def _source(self, alias: str, rel: int) -> Source:
@@ -276,7 +279,8 @@ class ChangeBinder:
         is_upsert = isinstance(node, syntax.Insert) and node.conflict is not None and node.conflict.assignments
         mark = Column(XID, False, self.row.row_rel, len(self.table.columns), "xmax")
         xmax = mark if is_upsert else None if isinstance(node, (syntax.Delete, syntax.Merge)) else Const(XID, False, 0)
-        written = self.views.row(self._written(xmax)).source
+        leaf = Column(INTEGER, False, mark.rel, mark.index + 2, "leaf")
+        written = self.views.row(self._written(xmax, leaf if self.table.partition_key else None)).source
         scope.add(written)
         if joined is not None:
             scope.relations += joined.relations[1:]
@@ -292,7 +296,7 @@ class ChangeBinder:
         columns = (
             OutputColumn(o.name, expr.type, expr.nullable, o.origin) for o, expr in zip(outputs, exprs, strict=True)
         )
-        return Returning(tuple(exprs), tuple(columns), any(part in (mark, action) for part in walk(tuple(exprs))))
+        return Returning(tuple(exprs), tuple(columns), any(part in (mark, action, leaf) for part in walk(tuple(exprs))))
 
 
 def _merge_events(node: syntax.Change) -> list[str]:
