@@ -7,12 +7,15 @@ the code does not depend on the leaves.
 from collections.abc import Sequence
 from typing import Final
 
+from exdbsql.engine.query.codegen.change_steps import assigned_columns
 from exdbsql.engine.query.codegen.changes import ChangeCompiler, StatementCompiler
 from exdbsql.engine.query.codegen.row_checks import generated_columns
 from exdbsql.engine.query.ir.statements import Change, Insert, OnConflict, Update
 from exdbsql.engine.txn.writes.partitions import PartitionWriter, routing_of
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import all_copies, keys_to_rows
+from exdbsql.schema.model.partition_tree import ancestors_of, subtree_of
 from exdbsql.schema.sqlstate import INVALID_COLUMN_REFERENCE
 
 _ROWS: Final = {"INSERT": "row", "UPDATE": "key, old, row", "DELETE": "key, old"}
@@ -24,10 +27,14 @@ class PartitionChangeCompiler(ChangeCompiler):
     def __init__(self, statement: StatementCompiler, change: Change) -> None:
         super().__init__(statement, change)
         table, firing, catalog = change.row.table, change.row.firing, self.module.database
-        has_actions = isinstance(change, Update) and keys_to_rows(catalog.dictionary, table.name)
+        keeps_leaf = isinstance(change, Update) and not (
+            statement.is_observed or _assigns_key(catalog.dictionary, change)
+        )
+        has_actions = isinstance(change, Update) and not keeps_leaf and keys_to_rows(catalog.dictionary, table.name)
         routing = routing_of(catalog, table, firing.columns if firing else (), is_observed=statement.is_observed)
         self.routing = routing._replace(
             is_buffered=not (self.writes_singly or firing or has_actions),
+            keeps_leaf=keeps_leaf,
             may_move=not isinstance(change, Insert),
         )
         self.writer, self.writes_singly = self.module.name("writer"), True
@@ -73,3 +80,11 @@ class PartitionChangeCompiler(ChangeCompiler):
         return [
             f"{'keys = ' * (event == 'INSERT')}{self.writer}.{event.lower()}({self.triggers[event]}, {_ROWS[event]})"
         ]
+
+
+def _assigns_key(dictionary: Dictionary, change: Update) -> bool:
+    """Whether SET may change the partition key of any level. An expression may read the whole row."""
+    table = change.row.table
+    names = {table.columns[at].name for at in assigned_columns(change.row, change.new_row, change.target_rel)}
+    keys = (one.partition_key for one in (*ancestors_of(dictionary, table), *subtree_of(dictionary, table)))
+    return any(part.expression or part.name in names for key in keys if key for part in key.parts)

@@ -47,6 +47,7 @@ class Routing(NamedTuple):
         columns: those that SET names.
         is_observed: whether routines can see or change rows in between.
         is_buffered: whether the writes may wait for `PartitionWriter.flush`.
+        keeps_leaf: whether every updated row is known to fit its leaf.
         may_move: False for ON CONFLICT.
     """
 
@@ -56,6 +57,7 @@ class Routing(NamedTuple):
     columns: tuple[str, ...]
     is_observed: bool
     is_buffered: bool = False
+    keeps_leaf: bool = False
     may_move: bool = True
 
 
@@ -103,7 +105,7 @@ class PartitionWriter:
         self.leaf = source = self._routing.tree.leaves[key[0]]
         self._moved_from = None
         new = self._before_row("UPDATE", key[1], old, row) if self._routing.is_observed else row
-        if new is None or self._fits(new):
+        if new is None or self._routing.keeps_leaf or self._fits(new):
             return new
         if not self._routing.may_move:
             raise NotSupportedError(
