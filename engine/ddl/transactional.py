@@ -23,6 +23,8 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
         return
     if database.before_ddl is None or database.before_ddl():
         statement = _ignoring_padding(statement)
+    else:
+        statement = replace(statement, keeps_oids=False)
     catalog = private_catalog_of(database, transaction)
     by_table = dict(transaction.by_table)
     may_repeat = database.disk.is_open and not has_client_writes(transaction, catalog)

@@ -5,14 +5,13 @@ from typing import Final
 
 from exdbsql.schema.types.catalog_types import INT2VECTOR, OIDVECTOR, CatalogType
 from exdbsql.schema.types.registry import TYPES
-from exdbsql.schema.types.sql_types import INTEGER, TEXT, TIMESTAMPTZ, SqlType, array_of
+from exdbsql.schema.types.sql_types import TEXT, SqlType, array_of
+from exdbsql.schema.types.standard_domains import STANDARD_DOMAINS
 
 _REPRESENTED: Final = {
     "int2vector": INT2VECTOR,
     "oidvector": OIDVECTOR,
-    **dict.fromkeys(("sql_identifier", "character_data", "yes_or_no"), TEXT),
-    "cardinal_number": INTEGER,
-    "time_stamp": TIMESTAMPTZ,
+    **STANDARD_DOMAINS,
     "anyarray": CatalogType("anyarray", 2277, array_of(TEXT)),
     "pg_statistic[]": array_of(TEXT),
 }

@@ -25,6 +25,7 @@ from exdbsql.schema.changes.object_changes import (
     no_effect,
 )
 from exdbsql.schema.changes.object_renames import rename_view
+from exdbsql.schema.changes.oid_seeds import with_seeds
 from exdbsql.schema.changes.other_relations import for_actual_kind
 from exdbsql.schema.changes.ownership import authorize_ddl, set_view_options, with_owners
 from exdbsql.schema.changes.partition_statements import partition_steps, with_followed_partitions
@@ -102,6 +103,11 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictiona
 @overridable
 def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     """The dictionary after `stmt`."""
+    made = _applied(dictionary, stmt)
+    return made if made is dictionary else with_seeds(dictionary, made, stmt)
+
+
+def _applied(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     if isinstance(stmt, AccessChange):
         return change_access(dictionary, stmt)[0]
     if type(stmt) in NAMESPACE_CHANGES:

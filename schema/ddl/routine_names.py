@@ -16,6 +16,7 @@ from exdbsql.schema.types.type_names import (
     is_built_in,
     read_declared_type,
     read_folder_type,
+    read_standard_domain,
     read_user_array,
     stored_type_sql,
 )
@@ -145,6 +146,8 @@ def read_type_text(reader: TokenReader) -> str:
         return f"{quote_name(table)}.{quote_name(column)}%TYPE"
     if last.value not in UNRESERVED_TYPES and (found := read_folder_type(reader)) is not None:
         return stored_type_sql(found.unconstrained) + _read_brackets(reader)
+    if (found := read_standard_domain(reader)) is not None:
+        return user_type_text(found.name) + _read_brackets(reader)
     if length == 1 or first.value == "pg_catalog":
         if last.value in UNRESERVED_TYPES:
             for _ in range(length):

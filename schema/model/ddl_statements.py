@@ -29,11 +29,13 @@ class Statement:
 
     Attributes:
         role: executes the statement and owns what it creates.
+        keeps_oids: false below feature level 3, where a rename changes the OID of its object.
         only: the name of the table has ONLY.
         is_step: it is part of a larger statement, which deals with the other tables of a partition tree.
     """
 
     role: str = SUPERUSER
+    keeps_oids: bool = field(default=True, compare=False, repr=False)
     only: bool = field(default=False, compare=False, repr=False)
     is_step: bool = field(default=False, compare=False, repr=False)
 

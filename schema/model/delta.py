@@ -10,12 +10,13 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from exdbsql.schema.base.copies import replace
-from exdbsql.schema.errors import ProgrammingError, ProtocolError
+from exdbsql.schema.errors import ConflictError, ProgrammingError, ProtocolError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_from_wire, key_to_wire, value_from_wire, value_to_wire
 from exdbsql.schema.model.lookups import Term
+from exdbsql.schema.model.oids import relations_of, sharing_oid
 from exdbsql.schema.model.parts import Entry, changed_entries, parts_of, with_entries
 from exdbsql.schema.model.preconditions import NUMBERED_PARTS, Preconditions, preconditions_of
 from exdbsql.schema.model.wire import type_from_wire, type_to_wire
@@ -99,12 +100,25 @@ def apply_deltas(dictionary: Dictionary, deltas: Iterable[Delta]) -> list[Applie
             delta.preconditions.check(dictionary, ids, role_ids)
         ids = ids | {number: dictionary.next_table_id + i for i, number in enumerate(delta.ids)}
         role_ids |= {number: dictionary.access.next_role_id + i for i, number in enumerate(delta.role_ids)}
+        before = dictionary
         if result is None:
             dictionary = _written(dictionary, delta, ids, role_ids)
         else:  # A copy, because plans that were made for the origin's private tables identify them by their dictionary.
             dictionary = replace(result, version=dictionary.version + delta.versions)
+        if dictionary.oids:
+            _check_oids(before, dictionary, delta)
         results.append(Applied(dictionary, ids))
     return results
+
+
+def _check_oids(before: Dictionary, after: Dictionary, delta: Delta) -> None:
+    """Two transactions can create relations of one name, and so with one OID, if one of them also renames its own."""
+    for part, key, value, _ in delta.writes:
+        for name in () if value is None else relations_of(part, key, value):
+            if (other := sharing_oid(after, name)) is not None and sharing_oid(before, other) is None:
+                raise ConflictError(
+                    "another transaction took the OID of a new relation", hint="Run the transaction again."
+                )
 
 
 def force_delta(dictionary: Dictionary, delta: Delta) -> Dictionary:

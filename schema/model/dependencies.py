@@ -12,7 +12,8 @@
 | ``("routine", n)`` | the overloads of a name, apart from their bodies, or that there are none |
 | ``(part, *key)`` | an entry of an optional part (:mod:`exdbsql.schema.model.optional_parts`) |
 
-The terms "id", "key name", "constraint name", "parent", "materialized", "operator",
+The terms "id", "oid",
+"key name", "constraint name", "parent", "materialized", "operator",
 "indexed calls", "all fields", "partitioned",
 "partition of" and "default of" only serve to find entries.
 
@@ -38,6 +39,7 @@ from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.extensions import mentioned_extensions, providers
 from exdbsql.schema.model.lookups import Term
+from exdbsql.schema.model.oids import derived_oid, relations_of
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.queries import read_relations, types_in_query
 from exdbsql.schema.model.references import Reference, code_references, referenced_relations, references_in
@@ -73,6 +75,7 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
     """The terms of an entry that its fields give."""
     if part in ("tables", "sequences", "views", "types", "routines"):
         yield "schema", schema_of(key)
+    yield from (("oid", derived_oid("class", name)) for name in relations_of(part, key, value))
     yield from (_extension_term(key, one.extension) for one in declared_members(part, value))
     match part:
         case "extensions":

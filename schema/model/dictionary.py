@@ -31,7 +31,7 @@ from exdbsql.schema.model.entry_wire import part_from_wire, part_to_wire
 from exdbsql.schema.model.extensions import Extension
 from exdbsql.schema.model.layouts import NO_LAYOUTS, Layouts, layouts_from_wire, layouts_to_wire
 from exdbsql.schema.model.lookups import Lookup, Term
-from exdbsql.schema.model.oids import Oids
+from exdbsql.schema.model.oids import Oids, SeedKey
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.parts import Entry, changed_entries, changed_optional_entries, parts_of
 from exdbsql.schema.model.policies import RowSecurity
@@ -89,6 +89,7 @@ class Dictionary:
         routines: by name, all overloads in the order of their creation.
         triggers: by table or view, in the order of their names.
         extensions: the installed ones of all databases, by name.
+        oids: the seeds of the objects whose OIDs do not derive from their names.
         policies: the row-level security of each table that has any (:mod:`exdbsql.schema.model.optional_parts`).
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
@@ -112,6 +113,7 @@ class Dictionary:
     routines: PersistentMap[str, tuple[Routine, ...]] = field(default_factory=PersistentMap)
     triggers: PersistentMap[str, tuple[Trigger, ...]] = field(default_factory=PersistentMap)
     extensions: PersistentMap[str, Extension] = field(default_factory=PersistentMap)
+    oids: PersistentMap[SeedKey, str] = field(default_factory=PersistentMap, kw_only=True)
     policies: PersistentMap[str, RowSecurity] = field(default_factory=PersistentMap, kw_only=True)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
@@ -200,7 +202,7 @@ class Dictionary:
     @property
     def oid_of(self) -> Oids:
         """The OIDs of the objects."""
-        return Oids(EMPTY_MAP)
+        return Oids(self.oids)
 
     def table(self, name: str) -> Table:
         """The table called `name`. Raises ProgrammingError 42P01 if it does not exist."""

@@ -1,17 +1,20 @@
 """Finds the types, columns and routines whose stored forms only feature level 3 knows."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.types.composite_types import Composite
-from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.nested_types import is_plain_domain
-from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.sql_types import CHAR, SqlType
+from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
+
+_NEW_IN_ROUTINES: Final = ('"char"', "regcollation", "regoper", "regoperator")
 
 
 def level_3_forms(before: "Dictionary", made: "Dictionary") -> Iterator[str]:
@@ -19,6 +22,7 @@ def level_3_forms(before: "Dictionary", made: "Dictionary") -> Iterator[str]:
     for part, _, _, new in changed_entries(parts_of(before), parts_of(made)):
         if new is None:
             continue
+        yield from (f"type {name}" for name in _identifier_types(part, new))
         declared: list[SqlType | None] = []
         if part == "types":
             declared = [one.domain for one in new.members] if isinstance(new, Composite) else [new]
@@ -29,3 +33,13 @@ def level_3_forms(before: "Dictionary", made: "Dictionary") -> Iterator[str]:
             arrays = (user_type_name(text) or "" for one in new for text in one.types if text.endswith("[]"))
             yield from (f"type {name}[]" for name in arrays if isinstance(made.types.get(name), Domain))
         yield from (f"type {one.name}" for one in declared if isinstance(one, Domain) and not is_plain_domain(one))
+
+
+def _identifier_types(part: str, value: Any) -> Iterator[str]:
+    """The types of the catalogs that a column or a routine could not have before."""
+    if part == "routines":
+        for text in (text.removesuffix("[]") for one in value for text in one.types):
+            if text in _NEW_IN_ROUTINES or user_type_name(text) in STANDARD_DOMAIN_OIDS:
+                yield text
+    types = value.column_types if part == "tables" else [base_and_domain(value)[0]] if part == "types" else ()
+    yield from (one.name for t in types for one in t.scalar_types if one.is_oid_alias or one == CHAR)

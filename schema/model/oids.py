@@ -2,13 +2,14 @@
 
 An OID is a hash of the object's kind and seed, so it is the same on all nodes. The seed is the stored name that the
 object had at its creation. The OIDs of members, such as constraints, also depend on the seed of their owner.
+`Dictionary.oids` has the seeds that differ from the current names (:mod:`exdbsql.schema.changes.oid_seeds`).
 """
 
 from collections.abc import Mapping
-from typing import Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from zlib import crc32
 
-from exdbsql.schema.base.stored_names import bare_name, stored_schema
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.catalogs.declarations import (
     stored_system_relation,
 )
@@ -18,10 +19,22 @@ from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
 
 FIRST_USER_OID: Final = 16384
 NAMESPACES: Final = {"pg_catalog": 11, "public": 2200, "information_schema": 13000, "pg_temp": 13001}
 DEFAULT_DATABASE: Final = 5
+
+
+class SeedKey(NamedTuple):
+    """An object. A member has its own name and the seed of its owner, which for a schema is the database."""
+
+    kind: str
+    owner: str
+    name: str
 
 
 def derived_oid(kind: str, seed: str) -> int:
@@ -40,19 +53,25 @@ class Oids:
 
     __slots__ = ("_seeds",)
 
-    def __init__(self, seeds: Mapping[tuple[str, str, str], str]) -> None:
+    def __init__(self, seeds: Mapping[Any, str]) -> None:
         self._seeds = seeds
 
-    def _seed(self, kind: str, name: str, member: str = "") -> str:
-        return self._seeds.get((kind, name, member), member or name)
+    def seed(self, kind: str, owner: str, name: str) -> str:
+        """The seed of the object with a `SeedKey`."""
+        return self._seeds.get((kind, owner, name), name) if self._seeds else name
+
+    def owner_seed(self, name: str) -> str:
+        """The seed of a type, table or view."""
+        return self._seeds.get(("type", "", name)) or self.seed("class", "", name)
 
     def named(self, kind: str, name: str) -> int:
         """The OID of an object in a schema, such as a collation."""
-        return derived_oid(kind, self._seed(kind, name))
+        return derived_oid(kind, self.seed(kind, "", name))
 
     def member(self, kind: str, owner: str, name: str) -> int:
         """The OID of a member of a relation or type, such as a policy, a label or the default of a column."""
-        return derived_oid(kind, f"{self._seed('class', owner)}.{self._seed(kind, owner, name)}")
+        seed = self.owner_seed(owner)
+        return derived_oid(kind, f"{seed}.{self.seed(kind, seed, name)}")
 
     def relation(self, name: str) -> int:
         """The OID of a table, view, sequence or index."""
@@ -60,7 +79,7 @@ class Oids:
 
     def rule(self, view: str) -> int:
         """The OID of a view's rule."""
-        return derived_oid("rule", self._seed("class", view))
+        return derived_oid("rule", self.owner_seed(view))
 
     def constraint(self, owner: str, name: str) -> int:
         """The OID of a constraint of a table or domain."""
@@ -68,7 +87,8 @@ class Oids:
 
     def trigger(self, relation: str, name: str) -> int:
         """The OID of a trigger."""
-        return derived_oid("trigger", f"{self._seed('class', relation)}\0{self._seed('trigger', relation, name)}")
+        seed = self.owner_seed(relation)
+        return derived_oid("trigger", f"{seed}\0{self.seed('trigger', seed, name)}")
 
     def routine(self, routine: Routine) -> int:
         """The OID of a user-defined routine."""
@@ -76,7 +96,7 @@ class Oids:
 
     def schema(self, database: str, name: str) -> int:
         """The OID of a schema, given its own name."""
-        seed = self._seeds.get(("namespace", stored_schema(database, name), ""), name)
+        seed = self.seed("namespace", self.seed("database", "", database), name)
         return NAMESPACES.get(seed) or derived_oid("namespace", seed)
 
     def database(self, name: str) -> int:
@@ -85,14 +105,14 @@ class Oids:
 
     def user_types(self, name: str) -> tuple[int, int]:
         """The OIDs of a user-defined type and of its array type."""
-        seed = self._seed("class", name)
-        return derived_oid("type", seed), derived_oid("type", f"_{seed}")
+        seed = self.seed("type", "", name)
+        return STANDARD_DOMAIN_OIDS.get(name) or (derived_oid("type", seed), derived_oid("type", f"_{seed}"))
 
     def row_types(self, relation: str) -> tuple[int, int]:
         """The OIDs of the row type of a table or view, and of its array type."""
         if system := stored_system_relation(relation):
             return system.oids[1], system.oids[2]
-        seed = self._seed("class", relation)
+        seed = self.owner_seed(relation)
         return derived_oid("row type", seed), derived_oid("row array type", seed)
 
     def type(self, t: SqlType) -> int:
@@ -105,3 +125,26 @@ class Oids:
         if element.definition is None:
             return self.user_types(element.name)[t.is_array]
         return built_in_type_oid(t.name)
+
+
+def relations_of(part: str, key: Any, value: Any) -> list[str]:
+    """The stored names of the rows that an entry of a dictionary has in ``pg_class``."""
+    if part == "tables":
+        return [key, *(unique.name for unique in value.unique_keys)]
+    return [key] if part in ("views", "sequences", "indexes") or (part == "types" and value.is_composite) else []
+
+
+def seed_term(key: SeedKey, seed: str) -> tuple[str, int]:
+    """The term by which `Dictionary.structure` finds a seed. It finds a relation by the term of its name too."""
+    return "oid", derived_oid(key.kind, seed)
+
+
+def sharing_oid(dictionary: "Dictionary", name: str) -> str | None:
+    """Another relation that has the OID of this one."""
+    oid_of = dictionary.oid_of
+    oid = oid_of.relation(name)
+    for part, key in dictionary.structure.entries.get(("oid", oid), ()):
+        for other in [key.name] if part == "oids" else relations_of(part, key, getattr(dictionary, part)[key]):
+            if other != name and oid_of.relation(other) == oid:
+                return other
+    return None

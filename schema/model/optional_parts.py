@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.model.access import ObjectKey, schema_key
+from exdbsql.schema.model.oids import SeedKey, seed_term
 from exdbsql.schema.model.policies import row_security_from_wire, row_security_terms
 from exdbsql.schema.model.routine_wire import definitions_to_wire
 
@@ -46,6 +47,9 @@ class OptionalPart(NamedTuple):
 
 
 OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
+    "oids": OptionalPart(
+        "the OID of", str, str, lambda key, seed: [seed_term(key, seed)], SeedKey, is_definition=False
+    ),
     "policies": OptionalPart(
         "the row-level security of table",
         definitions_to_wire,

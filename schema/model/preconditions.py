@@ -36,6 +36,7 @@ NUMBERED_PARTS: Final = ("tables", "sequences", "roles")
 _ONLY_FOR_LOOKUPS: Final = frozenset(
     (
         "id",
+        "oid",
         "key name",
         "constraint name",
         "parent",

@@ -12,6 +12,7 @@ from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.routine_types import POLYMORPHIC, shown_type, user_type_name, user_type_text
 from exdbsql.schema.model.routines import Argument, Routine, RoutineName
 from exdbsql.schema.model.row_types import system_table
+from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
 from exdbsql.schema.types.type_names import stored_type_sql
 
 if TYPE_CHECKING:
@@ -40,7 +41,7 @@ def resolved_type(dictionary: "Dictionary", text: str) -> str:
 def missing_type(dictionary: "Dictionary", text: str) -> str | None:
     """The name in the text of a type, if no type or relation has it."""
     name = None if text.endswith("%TYPE") else user_type_name(text)
-    if name is None or stored_system_relation(name):
+    if name is None or name in STANDARD_DOMAIN_OIDS or stored_system_relation(name):
         return None
     return None if name in dictionary.types or name in dictionary.tables or name in dictionary.views else name
 

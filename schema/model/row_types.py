@@ -14,6 +14,7 @@ from exdbsql.schema.types.composite_types import Attribute, Composite, composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.standard_domains import standard_domain
 from exdbsql.schema.types.type_names import is_built_in
 
 if TYPE_CHECKING:
@@ -66,7 +67,7 @@ def find_type(dictionary: "Dictionary", name: str) -> SqlType | None:
 
     The row type of a view has no fields here, because only the binder knows them.
     """
-    if (made := dictionary.types.get(name)) is not None:
+    if (made := dictionary.types.get(name) or standard_domain((name,))) is not None:
         return made
     relation = relation_of(name)
     if (table := dictionary.tables.get(relation) or system_table(relation)) is not None:

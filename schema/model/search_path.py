@@ -348,7 +348,7 @@ class Names:
             is_routine = text.startswith("(", found.end()) and not self.is_relation(stored)
             if stored in known.routines and (is_routine or text.endswith(("FUNC = ", "FUNCTION = "), 0, found.start())):
                 return self.shown_routine(stored, qualified=True)
-            is_member = stored not in known.types and known.kind_of_relation(stored) in ("INDEX", "CONSTRAINT")
+            is_member = find_type(known, stored) is None and known.kind_of_relation(stored) in ("INDEX", "CONSTRAINT")
             return quote_name(bare_name(stored)) if is_member else self.shown(stored)
 
         def show_operator(found: re.Match[str]) -> str:

@@ -29,7 +29,7 @@ from exdbsql.schema.model.table import (
 )
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.nested_types import is_plain_domain, structure_from_wire, structure_to_wire
-from exdbsql.schema.types.sql_types import TEXT, SqlType, array_of, enum_type
+from exdbsql.schema.types.sql_types import CHAR, TEXT, SqlType, array_of, enum_type
 from exdbsql.schema.types.type_names import parse_declared_type, parse_type, stored_type_sql
 
 
@@ -75,7 +75,12 @@ def is_text_for_released_clients(t: SqlType) -> bool:
         return True
     base = base_and_domain(t)[0]
     inner = base.element or base
-    return inner.is_composite or (not inner.is_enum and bool(listing("types", inner.name)))
+    return (
+        inner.is_composite
+        or inner.is_oid_alias
+        or inner == CHAR
+        or (not inner.is_enum and bool(listing("types", inner.name)))
+    )
 
 
 def table_for_released_clients(table: Table) -> Table:
@@ -275,6 +280,8 @@ def column_to_wire(column: Column) -> list[Any]:
     """name, type, NOT NULL, default, generation expression, identity; the collation if there is one."""
     identity = column.identity.value if column.identity else None
     declared = (structure_to_wire if _has_structure(column.type) else stored_type_sql)(column.domain or column.type)
+    if column.domain is None and (column.type.element or column.type).is_oid_alias:
+        declared = f"pg_catalog.{declared}"  # A user-defined type may have the name.
     packed = [column.name, declared, column.not_null, column.default, column.generated]
     return [*packed, identity, column.collation] if column.collation else [*packed, identity]
 
@@ -299,7 +306,7 @@ def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
 
 @lru_cache(maxsize=256)
 def _built_in(text: str) -> SqlType:
-    return parse_type(_text(text))
+    return parse_declared_type(_text(text), {})
 
 
 def _or_none(value: Any) -> str | None:

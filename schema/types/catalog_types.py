@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.types.sql_types import INTEGER, OID, SMALLINT, SqlType, array_of
+from exdbsql.schema.types.sql_types import INTEGER, OID, REGTYPE, SMALLINT, SqlType, array_of
 
 
 class CatalogType(SqlType):
@@ -34,12 +34,13 @@ INT2VECTOR: Final = CatalogType("int2vector", 22, array_of(SMALLINT))
 OIDVECTOR: Final = CatalogType("oidvector", 30, array_of(OID))
 INT2_FROM_ZERO: Final = CatalogType("smallint[]", 1005, array_of(SMALLINT))
 OID_FROM_ZERO: Final = CatalogType("oid[]", 1028, array_of(OID))
+REGTYPE_FROM_ZERO: Final = CatalogType("regtype[]", 2211, array_of(REGTYPE))
 NUMBERED_ELEMENT: Final = CatalogType("record", 1007, array_of(INTEGER))
 """A result of ``_pg_expandarray``. The field x is the element and n is its position."""
 
 
 def cast_result(source: SqlType, target: SqlType) -> SqlType:
-    """The type of a cast between equal types. An array keeps the subscripts of the vector that it is cast from."""
+    """The type of a cast. An array keeps the subscripts of the vector that it is cast from."""
     if is_vector(source) and not is_vector(target):
-        return INT2_FROM_ZERO if target == INT2VECTOR else OID_FROM_ZERO
+        return next((one for one in (INT2_FROM_ZERO, OID_FROM_ZERO, REGTYPE_FROM_ZERO) if one == target), target)
     return target

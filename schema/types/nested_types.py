@@ -10,6 +10,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
+from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
 from exdbsql.schema.types.type_names import parse_type, stored_type_sql
 
 
@@ -57,9 +58,9 @@ def attribute(name: str, declared: SqlType, collation: str | None = None) -> Att
 
 
 def is_plain_domain(domain: Domain) -> bool:
-    """Whether a domain is declared over a built-in or a composite type, without a collation."""
+    """Whether a user has declared a domain over a built-in or a composite type, without a collation."""
     base = domain.base.element or domain.base
-    is_derived = domain.parent or domain.element or domain.collation
+    is_derived = domain.parent or domain.element or domain.collation or domain.name in STANDARD_DOMAIN_OIDS
     return not is_derived and (base.is_composite or not is_user_defined(base))
 
 

@@ -22,6 +22,7 @@ from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.number_types import NUMERIC_MAX_PRECISION, NUMERIC_MAX_SCALE
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType, array_of
+from exdbsql.schema.types.standard_domains import standard_domain
 from exdbsql.schema.types.text_types import MAX_LENGTH
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.values.interval_fields import FIELDS
@@ -142,7 +143,12 @@ def read_declared_type(reader: TokenReader, further: Mapping[str, SqlType] = _NO
     token = reader.peek()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
         raise reader.syntax_error(expected="a type")
-    found = read_folder_type(reader) or reader.user_type(is_built_in) or read_user_array(reader)
+    found = (
+        read_folder_type(reader)
+        or read_standard_domain(reader)
+        or reader.user_type(is_built_in)
+        or read_user_array(reader)
+    )
     if found is None:
         if (folder := unreserved_folder((parts := _next_name(reader))[-1])) is not None:
             with reader.at(token):
@@ -175,6 +181,14 @@ def read_user_array(reader: TokenReader) -> SqlType | None:
     *_, name = (reader.take() for _ in range(2 * len(parts) - 1))
     reader.replacements[start, name.end] = f" {quote_name(element.name)}[] "
     return _array_type(reader, name, element)
+
+
+def read_standard_domain(reader: TokenReader) -> SqlType | None:
+    """Consume the name of a domain of ``information_schema``, if one comes next."""
+    found = standard_domain(parts := _next_name(reader))
+    for _ in range(2 * len(parts) - 1 if found else 0):
+        reader.take()
+    return found
 
 
 def _next_name(reader: TokenReader) -> tuple[str, ...]:

@@ -30,7 +30,7 @@ CORE_FILES = (
     *("sequence", "strings", "subselect", "text", "time", "timestamp", "timestamptz", "transactions", "union"),
     *("update", "window", "with"),
 )
-TYPE_FILES = ("bit", "rangetypes", "tsearch", "tstypes", "txid")
+TYPE_FILES = ("bit", "rangetypes", "regproc", "tsearch", "tstypes", "txid")
 ROUTINE_FILES = ("create_function_sql", "create_procedure", "plpgsql", "rowtypes", "triggers")
 RECORDED_ROWS = 100
 

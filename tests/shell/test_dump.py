@@ -44,8 +44,9 @@ INSERT INTO hen VALUES (1, 1);
 ALTER TABLE egg ADD FOREIGN KEY (hen) REFERENCES hen;
 CREATE TYPE "o'dd.""s".spot AS (z "o'dd.""s".zone[], t text COLLATE "C", e hen);
 CREATE DOMAIN a_spot AS "o'dd.""s".spot CHECK ((VALUE).t <> '');
-CREATE TABLE a_map (s a_spot, p parent[]);
-INSERT INTO a_map VALUES (ROW('{a''b}', E'"\\\n', ROW(1, NULL)), '{(1)}');
+CREATE TABLE a_map (s a_spot, p parent[], r regclass[], t regtype DEFAULT 'amount', k "char",
+    n information_schema.cardinal_number);
+INSERT INTO a_map VALUES (ROW('{a''b}', E'"\\\n', ROW(1, NULL)), '{(1)}', ARRAY['"o''dd.""s".item', 'hen']);
 COMMENT ON COLUMN "o'dd.""s".spot.t IS 'attribute';
 CREATE TABLE nothing ();
 INSERT INTO nothing DEFAULT VALUES;

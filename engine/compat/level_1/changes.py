@@ -1,6 +1,7 @@
 """The effect that DDL had on definitions, sequences and foreign keys at level 1."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Any
 
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
@@ -28,7 +29,7 @@ from exdbsql.schema.values.date_style import ISO_ONLY, DateStyle
 def _apply_ddl(current: AnyFunction, before: Dictionary, statement: DdlStatement) -> Dictionary:
     if for_actual_kind(before, statement) is not statement:
         LEVEL_1.refuse("ALTER TABLE or ALTER INDEX on another kind of relation")
-    after: Dictionary = current(before, statement)
+    after: Dictionary = current(before, replace(statement, keeps_oids=False))
     cascades = isinstance(statement, DropTable) and statement.cascade
     if cascades and any(table.columns != before.tables[name].columns for name, table in after.tables.items()):
         LEVEL_1.refuse("DROP TABLE ... CASCADE for a sequence that another table uses")

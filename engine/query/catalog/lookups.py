@@ -29,6 +29,7 @@ from exdbsql.schema.catalogs.declarations import (
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.row_security import is_restricted
 from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES
 from exdbsql.schema.values.array import Array
 
 _T = TypeVar("_T")
@@ -175,6 +176,8 @@ class Lookups(ObjectNames):
 
     def pg_type_is_visible(self, oid: int) -> bool | None:
         """Whether the search path finds a type."""
+        if oid in STANDARD_DOMAIN_NAMES:
+            return False
         if (system := system_row_types().get(oid)) is not None:
             return self._names.is_visible(self._names.stored(system))
         source = self._source.about(oid)

@@ -77,7 +77,7 @@ _OPTIONAL: Final = ("reltype", "conrelid", "contypid", "confrelid", "conindid", 
 
 def _all_relations(system: CatalogSource) -> CatalogSource:
     """The system relations without the built-in types, which the user's source lists."""
-    return system.exactly(frozenset((*system.tables, *system.views)))
+    return system.exactly(frozenset((*system.tables, *system.views, *system.types)))
 
 
 class _Built(NamedTuple):

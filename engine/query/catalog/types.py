@@ -17,6 +17,7 @@ from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.table import Column
 from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES, STANDARD_DOMAIN_OIDS
 from exdbsql.schema.types.type_names import unreserved_folder
 
 _IO_COLUMNS: Final = {"typinput": "in", "typoutput": "out", "typreceive": "recv", "typsend": "send"}
@@ -87,7 +88,7 @@ def type_row(source: CatalogSource, oid: int) -> dict[str, Any]:
 
 
 def _source_of(source: CatalogSource, oid: int) -> CatalogSource:
-    return (source.system() if oid in system_row_types() else source).about(oid)
+    return (source.system() if oid in system_row_types() or oid in STANDARD_DOMAIN_NAMES else source).about(oid)
 
 
 def _rows_by_oid(source: CatalogSource) -> dict[int, dict[str, Any]]:
@@ -102,6 +103,8 @@ def type_name(source: CatalogSource, oid: int) -> str | None:
     """The SQL name of a type."""
     if (relation := system_row_types().get(oid)) is not None:
         return source.once(_shown_relation, relation) + "[]" * (oid == relation.oids[2])
+    if (domain := STANDARD_DOMAIN_NAMES.get(oid)) is not None:
+        return source.names.qualified(domain) + "[]" * (oid == STANDARD_DOMAIN_OIDS[domain][1])
     return source.about(oid).once(_type_names).get(oid)
 
 

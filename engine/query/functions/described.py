@@ -126,6 +126,7 @@ def _operators() -> Iterator[Signature]:
     yield _operator("+", ("integer", "date"), "date")
     yield _operator("-", ("date", "date"), "integer")
     yield _operator("-", ("interval",), "interval")
+    yield from (_operator(name, (DOUBLE.name,), DOUBLE.name) for name in ("|/", "||/"))
 
 
 def _aggregate(name: str, args: tuple[str, ...], result: str, direct_args: int = 0) -> Signature:

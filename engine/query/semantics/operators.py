@@ -363,6 +363,7 @@ def _text_and_other(left: Expr, right: Expr) -> bool:
 
 def cast(context: StatementContext, node: syntax.Node, arg: Expr, target: SqlType) -> Expr:
     """``CAST(arg AS target)``."""
+    source = arg.type
     if arg.type is None:
         arg = _read(context, node, arg, target)
     elif not is_same_type(arg.type, target):
@@ -370,8 +371,8 @@ def cast(context: StatementContext, node: syntax.Node, arg: Expr, target: SqlTyp
             arg = convert(arg, target)
         except TypeError:
             raise context.error(node, f"cannot cast type {arg.type} to {target}", sqlstate.CANNOT_COERCE) from None
-    elif isinstance(arg.type, CatalogType):
-        arg = retyped(arg, cast_result(arg.type, target))
+    if isinstance(source, CatalogType):
+        arg = retyped(arg, cast_result(source, target.unconstrained))
     return apply_modifiers(arg, target, explicit=True)
 
 

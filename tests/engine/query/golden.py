@@ -28,15 +28,20 @@ from typing import Any
 from uuid import UUID
 
 from exdbsql.engine.database import Database
+from exdbsql.engine.query.binder.system.system_relations import new_source
+from exdbsql.engine.query.catalog.object_names import ObjectNames
+from exdbsql.engine.query.functions.output_forms import with_names_of_oids
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.values.object_names import with_names
 
 _PLAIN_EXPLAIN = re.compile(r"^EXPLAIN\s(?=SELECT|WITH|INSERT|UPDATE|DELETE|MERGE|VALUES)")
 
@@ -50,6 +55,9 @@ class Session:
 
     def run(self, sql: str, params: Any = None) -> tuple[list[str] | None, Any]:
         """Column names (None for a count) and the result."""
+        return with_names(lambda: ObjectNames(new_source(Names(self.database.dictionary))), self._run, sql, params)
+
+    def _run(self, sql: str, params: Any) -> tuple[list[str] | None, Any]:
         if sql.split(None, 1)[0].lower() in ("create", "drop"):
             for statement in parse_ddl(sql, self.database.dictionary.types):
                 self.database.execute_ddl(statement)
@@ -64,6 +72,7 @@ class Session:
                 txn.rollback()
             raise
         columns = bound.statement.columns
+        result = with_names_of_oids(result, [c.type for c in columns or ()])
         return (None if columns is None else [c.name for c in columns]), result
 
 

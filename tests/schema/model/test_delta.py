@@ -160,7 +160,9 @@ def test_a_delta_gives_its_own_result_and_current_lookups(text):
     after, delta = outcome(text)
     applied = apply_delta(dictionary_from_wire(dictionary_to_wire(base())), delta).dictionary
     assert contents(applied) == contents(after)
-    anew = Dictionary(**{name: getattr(after, name) for name in after.__match_args__ if not name.startswith("_")})
+    anew = Dictionary(
+        oids=after.oids, **{name: getattr(after, name) for name in after.__match_args__ if not name.startswith("_")}
+    )
     assert lookups(applied) == lookups(after) == lookups(anew)
 
 

@@ -39,6 +39,8 @@ MATCH_OPERATORS: Final = {negation + op: name for op, name in _OPERATORS.items()
 def text_argument(context: StatementContext, node: syntax.Node, arg: Expr, what: str, *, padded: bool = False) -> Expr:
     """An argument that must be a text. With `padded`, a char(n) keeps its trailing spaces."""
     arg = extension_operators.as_text(arg)
+    if arg.type is not None and arg.type.is_oid_alias:
+        arg = operators.coerced(context, node, arg, TEXT)
     if arg.type is not None and not arg.type.is_text:
         message = f"argument of {what.upper()} must be type text, not {arg.type}"
         raise context.error(node, message, sqlstate.UNDEFINED_FUNCTION, "cast it: CAST(... AS text)")

@@ -15,6 +15,8 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.row_types import system_columns
 from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.table import Column, Table, TableKind, View
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.standard_domains import STANDARD_DOMAINS
 
 
 class _SystemSource(BoundSource):
@@ -41,7 +43,10 @@ def _dictionary() -> Dictionary:
         if not one.is_restricted:
             lists[ObjectKey(one.kind, name)] = readable
     access = Access(objects=PersistentMap(lists))
-    return Dictionary(tables=PersistentMap(tables), views=PersistentMap(views), access=access)
+    types: dict[str, SqlType] = {one.name: one for one in STANDARD_DOMAINS.values()}
+    return Dictionary(
+        types=PersistentMap(types), tables=PersistentMap(tables), views=PersistentMap(views), access=access
+    )
 
 
 @lru_cache(maxsize=8)

@@ -1,0 +1,114 @@
+"""Maintains `Dictionary.oids` after a DDL statement (:mod:`exdbsql.schema.model.oids`).
+
+1. A statement that removes names of one kind and adds others has renamed or moved their objects. These keep their seeds.
+2. A new object gets another seed if its name would give it the OID of an existing one.
+3. The seed of a dropped object is removed.
+"""
+
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.stored_names import bare_name, split_name
+from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.oids import Oids, SeedKey, relations_of, seed_term, sharing_oid
+from exdbsql.schema.model.parts import changed_entries, parts_of
+from exdbsql.schema.types.domain_types import Domain
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+_Place = tuple[str, str, int]
+"""The schema and own name of an object, and its position among the overloads of that name."""
+_Objects = Iterator[tuple[SeedKey, _Place]]
+_Lister = Callable[[Oids, str, Any, Any], _Objects]
+_NO_PLACE: Final = "", "", 0
+
+
+def with_seeds(before: "Dictionary", made: "Dictionary", statement: DdlStatement) -> "Dictionary":
+    """`made`, which the statement has derived from `before`, with current seeds."""
+    if made.oids is not before.oids:  # The statement has run others.
+        made = replace(made, oids=before.oids)
+    if not statement.keeps_oids:
+        return made
+    changes = list(changed_entries(parts_of(before), parts_of(made)))
+    may_rename = not isinstance(statement, AlterTable) or len(statement.actions) == 1
+    for listed in (_objects, _members):  # The key of a member contains the seed of its owner.
+        old = _listed(listed, before, [(part, key, value) for part, key, value, _ in changes])
+        new = _listed(listed, made, [(part, key, value) for part, key, _, value in changes])
+        removed = {key: place for key, place in old.items() if key not in new}
+        added = {key: place for key, place in new.items() if key not in old}
+        former = _former_keys(removed, added) if may_rename and removed else {}
+        kept = {key: before.oid_of.seed(*was) for key, was in former.items()}
+        made = _edited(made, {key: key.name for key in removed} | kept)
+        for key in sorted(added.keys() - former.keys()):
+            while _is_taken(made, key):
+                made = _edited(made, {key: f"{made.oid_of.seed(*key)}\0{made.version}"})
+    return made
+
+
+def _listed(listed: _Lister, dictionary: "Dictionary", entries: list[tuple[str, Any, Any]]) -> dict[SeedKey, _Place]:
+    oid_of = dictionary.oid_of
+    return dict(one for part, key, value in entries if value is not None for one in listed(oid_of, part, key, value))
+
+
+def _objects(_: Oids, part: str, key: Any, value: Any) -> _Objects:
+    for name in relations_of(part, key, value):
+        yield SeedKey("class", "", name), (*split_name(name)[1:], 0)
+    if part in ("types", "databases", "collations"):
+        yield SeedKey(part[:-1], "", key), (*split_name(key)[1:], 0)
+    if part == "routines":
+        yield from ((SeedKey("routine", "", one.key.name), (*split_name(key)[1:], at)) for at, one in enumerate(value))
+
+
+def _members(oid_of: Oids, part: str, key: Any, value: Any) -> _Objects:
+    if part == "schemas":
+        database, _, name = split_name(key)
+        yield SeedKey("namespace", oid_of.seed("database", "", database), name), _NO_PLACE
+    for kind, name in _member_names(part, value):
+        yield SeedKey(kind, oid_of.owner_seed(value.table if part == "indexes" else key), name), _NO_PLACE
+
+
+def _member_names(part: str, value: Any) -> Iterator[tuple[str, str]]:
+    match part:
+        case "tables":
+            yield from (("constraint", bare_name(name)) for name in value.constraint_names)
+            yield from (("default", one.name) for one in value.columns if one.default or one.generated)
+        case "indexes" if value.exclusion is not None:
+            yield "constraint", bare_name(value.name)
+        case "types" if isinstance(value, Domain):
+            yield from (("constraint", bare_name(check.name)) for check in value.checks)
+        case "types":
+            yield from (("label", label) for label in value.labels or ())
+        case "triggers":
+            yield from (("trigger", one.name) for one in value)
+        case "policies":
+            yield from (("policy", one.name) for one in value.policies)
+
+
+def _former_keys(removed: dict[SeedKey, _Place], added: dict[SeedKey, _Place]) -> dict[SeedKey, SeedKey]:
+    """Pairs the keys that differ only in their database, then also in their schema, and then in anything."""
+    found: dict[SeedKey, SeedKey] = {}
+    for ignored in (0, 1, len(_NO_PLACE)):
+        groups: dict[object, tuple[list[SeedKey], list[SeedKey]]] = {}
+        paired = {*found, *found.values()}
+        for key, place in (removed | added).items():
+            if key not in paired:
+                groups.setdefault((key.kind, key.owner, place[ignored:]), ([], []))[key in added].append(key)
+        found |= {new[0]: old[0] for old, new in groups.values() if len(old) == len(new) == 1}
+    return found
+
+
+def _edited(dictionary: "Dictionary", seeds: dict[SeedKey, str]) -> "Dictionary":
+    """A seed that equals the name needs no entry."""
+    written = [(key, seed) for key, seed in seeds.items() if seed != key.name]
+    dropped = [key for key, seed in seeds.items() if seed == key.name and key in dictionary.oids]
+    return replace(dictionary, oids=dictionary.oids.edited(written, dropped)) if written or dropped else dictionary
+
+
+def _is_taken(dictionary: "Dictionary", key: SeedKey) -> bool:
+    """Only relations are numerous enough to test for different seeds that have one hash."""
+    if key.kind == "class":
+        return sharing_oid(dictionary, key.name) is not None
+    holders = dictionary.structure.keys(seed_term(key, dictionary.oid_of.seed(*key)), "oids") if dictionary.oids else ()
+    return any(other != key and other.owner == key.owner for other in holders)

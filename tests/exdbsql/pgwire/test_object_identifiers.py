@@ -1,0 +1,48 @@
+"""Values of regclass and "char" in parameters, results and COPY, and the OID of a renamed type."""
+
+import struct
+
+import pytest
+from psycopg import generators
+
+
+@pytest.fixture
+def oid(pg):
+    pg.execute('CREATE TEMP TABLE r (t regclass PRIMARY KEY, a regtype[], k "char")')
+    return pg.execute("SELECT 'w'::regclass::oid").fetchone()[0]
+
+
+def test_parameters_and_results(pg, oid):
+    raw, packed = pg.pgconn, struct.pack("!I", oid)
+    raw.prepare(b"p", b"INSERT INTO r VALUES ($1, $2, $3) RETURNING t, a, k, ROW(t)")
+    raw.send_describe_prepared(b"p")  # The blocking call would keep the GIL from the server.
+    (described,) = pg.wait(generators.execute(raw))
+    assert [described.param_type(i) for i in range(3)] == [described.ftype(i) for i in range(3)] == [2205, 2211, 18]
+    result = raw.exec_prepared(b"p", [packed, b"{int4}", b"\xc3"], [1, 0, 1])
+    assert [result.get_value(0, i) for i in range(4)] == [b"w", b"{integer}", b"\\303", b"(w)"]
+    result = raw.exec_params(b"SELECT * FROM r WHERE t = $1", [b"w"], [2205], result_format=1)
+    assert [result.get_value(0, i)[-4:] for i in range(3)] == [packed, struct.pack("!I", 23), b"\xc3"]
+
+
+@pytest.mark.parametrize("form", ["text", "csv", "binary"])
+def test_copy(pg, oid, form):
+    pg.execute("INSERT INTO r VALUES ('w', '{text,w}', 'é')")
+    with pg.cursor().copy(f"COPY r TO STDOUT (FORMAT {form})") as copy:
+        data = b"".join(copy)
+    assert (struct.pack("!I", oid) if form == "binary" else b"{text,w}") in data
+    pg.execute("TRUNCATE r")
+    with pg.cursor().copy(f"COPY r FROM STDIN (FORMAT {form})") as copy:
+        copy.write(data)
+    assert pg.execute("SELECT t::oid, a::text, k::int FROM r").fetchall() == [(oid, "{text,w}", -61)]
+
+
+def test_a_renamed_type_keeps_its_oid_on_the_wire(pg):
+    def sent(name):
+        query = f"SELECT x, ARRAY[x], ROW(x) FROM {name} x".encode()
+        result = pg.pgconn.exec_params(query, [], result_format=1)
+        return [(result.ftype(i), result.get_value(0, i)) for i in range(3)]
+
+    pg.execute("INSERT INTO w VALUES (1)")
+    before = sent("w")
+    pg.execute("ALTER TABLE w RENAME TO renamed")
+    assert sent("renamed") == before
