@@ -31,7 +31,7 @@ CORE_FILES = (
     *("update", "window", "with"),
 )
 TYPE_FILES = ("bit", "rangetypes", "regproc", "tsearch", "tstypes", "txid")
-ROUTINE_FILES = ("create_function_sql", "create_procedure", "plpgsql", "rowtypes", "triggers")
+ROUTINE_FILES = ("create_function_sql", "create_procedure", "plpgsql", "rowsecurity", "rowtypes", "triggers")
 RECORDED_ROWS = 100
 
 OMITTED = re.compile(
