@@ -11,7 +11,6 @@ from exdbsql.common.result import Shape
 from exdbsql.engine.query.semantics.scope import alias_of
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_statement
@@ -32,7 +31,7 @@ class KeyedQuery(NamedTuple):
 
 
 def keyed_query(sql: str, shape: Shape, names: Names, plan: Callable[[str], Any], *, in_routine: bool) -> KeyedQuery:
-    """Add keys to a valid query whose result has this shape. `plan` plans another text."""
+    """Add keys to a valid query whose result has this shape. `plan` gives None for an invalid text."""
     query = _ungrouped_select(sql, in_routine) if shape.kind == "SELECT" else None
     if query is None:
         return KeyedQuery(sql, {})
@@ -52,10 +51,8 @@ def keyed_query(sql: str, shape: Shape, names: Names, plan: Callable[[str], Any]
             keys.setdefault(table.id, []).append(origins.index(origin))
     end = query.targets[-1].end
     text = sql[:end] + added + sql[end:]
-    try:
-        return KeyedQuery(text, keys, plan(text) if added else None)
-    except ProgrammingError:  # Only binding shows whether the query has an aggregate.
-        return KeyedQuery(sql, {})
+    planned = plan(text) if added else None  # Only binding shows whether the query has an aggregate.
+    return KeyedQuery(sql, {}) if added and planned is None else KeyedQuery(text, keys, planned)
 
 
 @text_cache(64)

@@ -226,7 +226,7 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         raise NotSupportedError("DECLARE CURSOR WITH HOLD does not support locking clauses")
     query = KeyedQuery(statement.query, {})
     if not block.autocommitting:
-        plan = partial(session.plan, parameters=statement.parameters)
+        plan = partial(session.try_plan, parameters=statement.parameters)
         query = keyed_query(statement.query, planned.shape, session.names, plan, in_routine=False)
     shape, first, _, more = session.open_query(query.sql, statement.parameters, scrolls=bool(statement.scroll))
     if query.plan is not None and shape.columns:

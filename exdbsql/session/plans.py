@@ -220,6 +220,18 @@ class SessionPlans:
         is_current = planned is not None and planned.dictionary is self.catalog.dictionary
         return planned if planned is not None and is_current else self.prepare(sql, parameters)
 
+    def try_plan(self, sql: str, parameters: Any) -> object:
+        """Like `prepare`, but an invalid text gives None and does not fail the transaction."""
+
+        def look_up() -> object:
+            try:
+                return self._look_up(sql, parameters)
+            except ProgrammingError:
+                self._guard.running.shield()
+                return None
+
+        return self._guard.run_guarded(look_up)
+
     def check_preparable(self, sql: str, typed_sql: str) -> tuple[str, PlannedStatement]:
         """Plan a text for PREPARE, so that its errors are found now. A utility statement raises 42601.
 

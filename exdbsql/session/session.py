@@ -374,6 +374,10 @@ class Session:
                 return found
         raise ProgrammingError("expected a query or a data-modifying statement", sqlstate=states.SYNTAX_ERROR)
 
+    def try_plan(self, sql: str, parameters: Parameters) -> object:
+        """The plan of a text, or None if it is invalid."""
+        return self.plans.try_plan(sql, parameters)
+
     def plan_query(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Like `plan`, for a query that neither changes nor locks rows."""
         found = self.plan(sql, parameters)

@@ -107,13 +107,14 @@ class NestedPlan:
             )
         return self._keyed[1]
 
-    def _for_text(self, sql: str) -> "NestedPlan":
+    def _for_text(self, sql: str) -> "NestedPlan | None":
         other = copy(self)
         other.sql, other._bound, other._keyed = sql, None, None
-        other.plan()
-        if other.uses != self.uses:
-            raise ProgrammingError("a variable hides a key column")
-        return other
+        try:
+            other.plan()
+        except ProgrammingError:
+            return None
+        return other if other.uses == self.uses else None  # A variable may hide a key column.
 
     def with_tables(self, values: tuple[Any, ...]) -> tuple[Any, ...]:
         """The parameters of the plan."""
