@@ -27,12 +27,13 @@ from exdbsql.schema.changes.object_changes import (
 from exdbsql.schema.changes.object_renames import rename_view
 from exdbsql.schema.changes.oid_seeds import with_seeds
 from exdbsql.schema.changes.other_relations import for_actual_kind
-from exdbsql.schema.changes.ownership import authorize_ddl, set_view_options, with_owners
+from exdbsql.schema.changes.ownership import authorize_ddl, with_owners
 from exdbsql.schema.changes.partition_statements import partition_steps, with_followed_partitions
 from exdbsql.schema.changes.policy_changes import POLICY_CHANGES
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.routine_followers import with_followers
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
+from exdbsql.schema.changes.view_options import set_view_options, without_dangling_defaults
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_statements import (
@@ -125,6 +126,7 @@ def _applied(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     made = with_materialized_views(_CHANGES[type(stmt)], dictionary, stmt)
     if made is dictionary:
         return made
+    made = without_dangling_defaults(dictionary, made, stmt)
     made = with_owners(dictionary, with_followers(dictionary, with_current_types(dictionary, made, stmt), stmt), stmt)
     made = with_followed_partitions(dictionary, made, stmt)
     require_extensions(dictionary, made)

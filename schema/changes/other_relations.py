@@ -3,7 +3,7 @@
 from typing import TYPE_CHECKING
 
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, StorageSetting
+from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, SetDefault, StorageSetting
 from exdbsql.schema.model.sequences import SequenceOptions
 
 if TYPE_CHECKING:
@@ -25,6 +25,9 @@ def for_actual_kind(dictionary: "Dictionary", statement: ddl.DdlStatement) -> dd
         return _rename(dictionary, name, first.name, statement.role)
     if isinstance(first, RenameColumn) and name in dictionary.views:
         return ddl.AlterView(name, name, column=(first.name, first.new_name), role=statement.role)
+    defaults = tuple((one.name, one.default) for one in statement.actions if isinstance(one, SetDefault))
+    if name in dictionary.views and len(defaults) == len(statement.actions):
+        return ddl.SetViewOptions(name, {}, defaults=defaults, role=statement.role)
     if name not in dictionary.views and all(action == StorageSetting() for action in statement.actions):
         return ddl.NoEffect("ALTER TABLE", name, role=statement.role)
     return statement

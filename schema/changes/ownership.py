@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, bare_name, schema_of, split_name, stored_schema
-from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import (
     DATABASE,
@@ -224,17 +224,3 @@ def new_acl(access: Access, key: ObjectKey, owner: str) -> Acl:
     kind = "table" if key.kind == "view" else "function" if key.kind in ("procedure", "aggregate") else key.kind
     scope = DefaultsKey(owner, kind, stored_schema(split_name(key.name)[0], ""))
     return Acl(owner, access.default_grants(scope) | access.default_grants(scope._replace(schema=schema_of(key.name))))
-
-
-def set_view_options(dictionary: "Dictionary", statement: ddl.SetViewOptions) -> "Dictionary":
-    """The dictionary after ALTER VIEW ... SET or RESET."""
-    name, access = statement.name, dictionary.access
-    if name in dictionary.views:
-        options = access.view_options - {(name, option) for option in statement.options}
-        options |= {(name, option) for option, on in statement.options.items() if on}
-        return dictionary.changed(access=replace(access, view_options=options))
-    if name in dictionary.relation_names():
-        raise ProgrammingError(f'"{name}" is not a view', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
-    if statement.if_exists:
-        return dictionary
-    raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)

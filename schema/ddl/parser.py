@@ -39,7 +39,7 @@ from exdbsql.schema.ddl.table import read_create_table
 from exdbsql.schema.ddl.triggers import read_trigger_statement
 from exdbsql.schema.ddl.types import read_alter_type, read_create_type
 from exdbsql.schema.ddl.unsupported import unsupported_object
-from exdbsql.schema.ddl.views import read_create_view, read_view_options
+from exdbsql.schema.ddl.views import read_create_view, read_default_changes, read_option_change
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
     AlterIndex,
@@ -55,7 +55,6 @@ from exdbsql.schema.model.ddl_statements import (
     DropType,
     DropView,
     NoEffect,
-    SetViewOptions,
 )
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.types.sql_types import SqlType
@@ -183,8 +182,9 @@ def _read_rename(reader: TokenReader) -> DdlStatement:
         return AttachIndex(name, read_relation_name(reader))
     has_list = (second := reader.peek(1)) is not None and second.is_symbol("(")
     if kind.is_word("view") and has_list and (verb := reader.accept_one_of("set", "reset")):
-        options = {option: on and verb.is_word("set") for option, on in read_view_options(reader).items()}
-        return SetViewOptions(name, options, if_exists)
+        return read_option_change(reader, name, if_exists, resets=verb.is_word("reset"))
+    if kind.is_word("view") and reader.next_is("alter"):
+        return read_default_changes(reader, name, if_exists)
     if kind.is_word("index") and has_list and (verb := reader.accept_one_of("set", "reset")):
         given = tuple((key, value if verb.is_word("set") else None) for key, value in read_parameters(reader).items())
         return AlterIndex(name, bare_name(name), if_exists, given)

@@ -23,17 +23,17 @@ _PARAMETERS: Final = (
 )  # fmt: skip
 
 
-def read_parameters(reader: TokenReader, *, any_name: bool = False, of_table: bool = False) -> dict[str, str]:
+def read_parameters(reader: TokenReader, *, any_name: bool = False, further: tuple[str, ...] = ()) -> dict[str, str]:
     """Consume ``(name [= value], ...)``. Without `any_name`, an unknown name raises ProgrammingError 22023."""
     reader.expect_symbol("(")
-    found = [_read_parameter(reader, any_name, of_table)]
+    found = [_read_parameter(reader, any_name, further)]
     while reader.accept_symbol(","):
-        found.append(_read_parameter(reader, any_name, of_table))
+        found.append(_read_parameter(reader, any_name, further))
     reader.expect_symbol(")")
     return dict(found)
 
 
-def _read_parameter(reader: TokenReader, any_name: bool, of_table: bool) -> tuple[str, str]:
+def _read_parameter(reader: TokenReader, any_name: bool, further: tuple[str, ...]) -> tuple[str, str]:
     token = reader.peek()
     name = reader.name("a storage parameter")
     if name == "toast" and reader.accept_symbol("."):
@@ -46,11 +46,9 @@ def _read_parameter(reader: TokenReader, any_name: bool, of_table: bool) -> tupl
         value = sign + reader.take().value
     if name != "on_conflict":  # it can contain a quoted name
         value = value.lower()
-    if name == "check_option":
-        raise reader.not_supported("WITH CHECK OPTION", at=token)
     if name == "oids" and value not in ("false", "off", "0"):
         raise reader.not_supported("WITH OIDS", at=token)
-    known = (*_PARAMETERS, "storage", "on_conflict") if of_table else _PARAMETERS
+    known = *_PARAMETERS, *further
     if not (any_name or name in known or name.startswith(("autovacuum_", "vacuum_"))):
         with reader.at(token):
             code, hint = sqlstate.INVALID_PARAMETER_VALUE, did_you_mean(name, known)
@@ -61,7 +59,7 @@ def _read_parameter(reader: TokenReader, any_name: bool, of_table: bool) -> tupl
 def read_table_parameters(reader: TokenReader) -> StorageSetting:
     """Consume the parameters of a table, and return those that have an effect."""
     token = reader.peek()
-    found = read_parameters(reader, of_table=True)
+    found = read_parameters(reader, further=("storage", "on_conflict"))
     with reader.at(token):
         if (storage := found.get("storage")) not in (None, *get_args(StorageOption)):
             raise ProgrammingError(
@@ -170,7 +168,7 @@ def read_table_setting(reader: TokenReader) -> StorageSetting | None:
         if reader.accept("set"):
             return read_table_parameters(reader)
         if reader.accept("reset"):
-            names = read_parameters(reader, of_table=True)
+            names = read_parameters(reader, further=("storage", "on_conflict"))
             policy = NO_POLICY if "on_conflict" in names else None
             return StorageSetting(storage="auto" if "storage" in names else None, on_conflict=policy)
     fixed = (

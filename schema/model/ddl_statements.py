@@ -287,12 +287,17 @@ class CreateView(Statement):
 
 @dataclass(frozen=True, slots=True)
 class SetViewOptions(Statement):
-    """``ALTER VIEW ... SET (...)`` and ``RESET (...)``."""
+    """``ALTER VIEW ... SET (...)``, ``RESET (...)`` and ``ALTER COLUMN``.
+
+    `check_option` is None if it stays. In `defaults`, the expression of a column is None for DROP DEFAULT.
+    """
 
     name: str
     options: Mapping[str, bool]
     if_exists: bool = False
     tag: str = "ALTER VIEW"
+    check_option: str | None = None
+    defaults: tuple[tuple[str, str | None], ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

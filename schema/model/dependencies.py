@@ -224,6 +224,8 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         texts = [text for column in value.columns for text in (column.default, column.generated)]
         texts += [check.expression for check in value.checks]
         texts += [one.expression for one in value.partition_key.parts] if value.partition_key else []
+    elif part == "views":
+        texts = [text for _, text in value.defaults]
     elif part == "indexes":
         texts = [text for text, _ in index_expressions(value)]
     elif part == "types" and isinstance(value, Domain):

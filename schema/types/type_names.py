@@ -81,6 +81,10 @@ class TypeScope(Mapping[str, SqlType]):
     def reaches(self, folder: Manifest, schema: str | None) -> bool:
         """Whether a name with this qualifier can mean a member of a folder."""
 
+    @abstractmethod
+    def require_database(self, name: str) -> None:
+        """Raise 0A000 unless this is the current database."""
+
 
 def unreserved_folder(name: str) -> Manifest | None:
     """The folder with a type of this name or its array, if a user-defined type may have the name too."""
@@ -140,6 +144,7 @@ def read_type(reader: TokenReader) -> SqlType:
 
 def read_declared_type(reader: TokenReader, further: Mapping[str, SqlType] = _NO_TYPES) -> SqlType:
     """Like `read_type`, but a domain is not replaced by its base type. `further` has more built-in types."""
+    _read_database(reader)
     token = reader.peek()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
         raise reader.syntax_error(expected="a type")
@@ -207,6 +212,14 @@ def read_folder_type(reader: TokenReader) -> SqlType | None:
         reader.replacements[start, name.end] = f" pg_catalog.{quote_name(name.value)}"
     with reader.at(name):
         return read_plain_type(reader, name)
+
+
+def _read_database(reader: TokenReader) -> None:
+    """Consume the first part of ``database.schema.type``."""
+    if all(dot and dot.is_symbol(".") for dot in map(reader.peek, (1, 3))) and isinstance(reader.types, TypeScope):
+        name, dot = reader.take(), reader.take()
+        reader.types.require_database(name.value)
+        reader.replacements[name.start, dot.end] = " "
 
 
 def _read_schema(reader: TokenReader, token: Token) -> str | None:

@@ -126,6 +126,16 @@ class Lookups(ObjectNames):
         """The routine with an OID or a signature."""
         return self._procedures.find(self.oid("regprocedure", routine) if isinstance(routine, str) else routine)
 
+    def pg_relation_is_updatable(self, relation: int | str, with_triggers: bool) -> int:
+        """The changes that a relation accepts, as a bit mask."""
+        changes = self._source.accepted_changes(self.relation(relation), with_triggers=with_triggers)
+        return sum({"UPDATE": 4, "INSERT": 8, "DELETE": 16}[one] for one in changes)
+
+    def pg_column_is_updatable(self, relation: int | str, column: int, with_triggers: bool) -> bool:
+        """Whether UPDATE can assign a column. As in the SQL standard, its relation must accept DELETE too."""
+        changes = self._source.accepted_changes(self.relation(relation), column, with_triggers=with_triggers)
+        return column > 0 and changes >= {"UPDATE", "DELETE"}
+
     def pg_get_viewdef(self, view: int | str, pretty: int = False) -> str | None:
         """The query of a view, on one line."""
         name = self.relation(view)

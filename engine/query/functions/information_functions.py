@@ -23,6 +23,8 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     "pg_get_indexdef": (((OID,), (OID, INTEGER, BOOLEAN)), TEXT),
     "pg_get_constraintdef": (((OID,), (OID, BOOLEAN)), TEXT),
     "pg_get_viewdef": ((*_RELATION, (TEXT, BOOLEAN), (OID, BOOLEAN), (OID, INTEGER)), TEXT),
+    "pg_relation_is_updatable": (tuple((*one, BOOLEAN) for one in _RELATION), INTEGER),
+    "pg_column_is_updatable": (tuple((*one, INTEGER, BOOLEAN) for one in _RELATION), BOOLEAN),
     "pg_describe_object": (((OID, OID, INTEGER),), TEXT),
     "pg_get_triggerdef": (((OID,), (OID, BOOLEAN)), TEXT),
     **{f"pg_get_{what}def": (((OID,),), TEXT) for what in ("partkey", "partition_constraint")},

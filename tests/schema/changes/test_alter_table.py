@@ -186,7 +186,6 @@ def test_views_hold_what_they_read(made: Dictionary) -> None:
         ("create sequence s owned by a^", "42601"),
         ("create view v (a, ^a) as select 1, 2", "42701"),
         ("create view v as ^insert into t values (1)", "42601"),
-        ("create view v as select 1 ^with check option", "0A000"),
         ("create view v as select 1 + ^from t", "42601"),
         ("create index on t (a) where ^count(a) > 1", "42803"),
         ("comment on ^tablespace d is 'x'", "0A000"),
