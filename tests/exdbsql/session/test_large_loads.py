@@ -24,6 +24,11 @@ INSERT = f"INSERT INTO t {ROWS}"
 TRIGGERS = """CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';
 CREATE TRIGGER a BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION f();
 CREATE TRIGGER b AFTER INSERT ON t FOR EACH ROW EXECUTE FUNCTION f()"""
+PARTITIONS = """DROP TABLE t;
+CREATE TABLE t (id int PRIMARY KEY, u int, p int DEFAULT 1 REFERENCES p, s text) PARTITION BY HASH (id);
+CREATE TABLE t0 PARTITION OF t (UNIQUE (u)) FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+CREATE TABLE t1 (s text, p int, u int, id int NOT NULL);
+ALTER TABLE t ATTACH PARTITION t1 FOR VALUES WITH (MODULUS 2, REMAINDER 1)"""
 
 
 @pytest.fixture
@@ -88,8 +93,9 @@ def create_as(connection, first, last):
         ("SET row_locks = wait;\nALTER TABLE t ADD FOREIGN KEY (p) REFERENCES t", "BEGIN", insert),
         ("SET row_locks = optimistic", "BEGIN ISOLATION LEVEL READ COMMITTED;\nSAVEPOINT a", insert_often),
         ("SELECT 1", "BEGIN", create_as),
+        (PARTITIONS, "BEGIN", copy),
     ],
-    ids=["truncated", "triggers", "self-reference", "statements", "create as"],
+    ids=["truncated", "triggers", "self-reference", "statements", "create as", "partitions"],
 )
 def test_memory_does_not_grow_with_the_rows(con, monkeypatch, setup, begin, load):
     monkeypatch.setattr(spilling, "MOST_KEYS", 100)
@@ -97,13 +103,13 @@ def test_memory_does_not_grow_with_the_rows(con, monkeypatch, setup, begin, load
     monkeypatch.setattr("exdbsql.engine.mvcc.disk.key_sample._MOST_KEYS", 64)
     monkeypatch.setattr("exdbsql.engine.durability.checkpoints.Checkpoints.is_due", False)
     run(con, setup)
-    peaks = []
+    peaks, leaves = [], 2 if setup == PARTITIONS else 1
     for first, last in ((1, 1100), (1101, 2600), (2601, 7100)):
         gc.collect()
         tracemalloc.start()
         try:
             run(con, begin)
-            load(con, first, last)
+            load(con, first * leaves, last * leaves)
             con.execute("COMMIT")
             peaks.append(tracemalloc.get_traced_memory()[1])
         finally:
@@ -117,6 +123,18 @@ def test_an_error_names_its_line_and_loads_nothing(con):
         copy(con, 1, 900)
     assert caught.value.context.startswith("COPY t, line 700:")
     assert counts(con) == {1}
+
+
+def test_a_load_into_partitions_checks_its_spilled_rows(con):
+    run(con, PARTITIONS)
+    with pytest.raises(exdbsql.IntegrityError, match="foreign key"):
+        con.execute(INSERT.format(1, 3000).replace("1 AS p", "CASE g WHEN 3 THEN 3 ELSE 1 END"))
+    insert(con, 700, 700)
+    with pytest.raises(exdbsql.IntegrityError) as caught:
+        copy(con, 1, 900)
+    assert caught.value.context.startswith("COPY t, line 700:")
+    copy(con, 701, 1599)
+    assert counts(con) == {900}
 
 
 def test_an_older_snapshot_sees_no_load(con, open_folder):

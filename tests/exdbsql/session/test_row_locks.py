@@ -285,3 +285,23 @@ def test_a_waiter_stores_a_later_sequence_value(one, two, blocked, query, first,
     earlier = query(one, first)
     one.commit()
     assert later() > earlier
+
+
+@pytest.mark.parametrize(
+    ("meanwhile", "actions"),
+    [
+        ("UPDATE c SET n = 5 WHERE id < 3", [("DELETE", 2, 5), ("UPDATE", 1, 6)]),
+        ("DELETE FROM c WHERE id < 3", [("INSERT", 9, 9)]),
+        ("UPDATE c SET tag = 'apart' WHERE id = 1", [("DELETE", 1, 0), ("DELETE", 2, 0), ("INSERT", 9, 9)]),
+    ],
+)
+def test_merge_chooses_actions_for_both_sides_after_a_wait(one, two, blocked, meanwhile, actions):
+    one.execute(meanwhile)
+    merged = blocked(
+        two,
+        "MERGE INTO c USING (VALUES (1)) s (i) ON id = i AND tag IS NULL WHEN MATCHED THEN UPDATE SET n = n + 1 "
+        "WHEN NOT MATCHED THEN INSERT VALUES (9, 9) WHEN NOT MATCHED BY SOURCE AND id < 3 THEN DELETE "
+        "RETURNING merge_action(), id, n",
+    )
+    one.commit()
+    assert sorted(merged()) == actions
