@@ -127,8 +127,8 @@ def implied_locks(before: Dictionary, made: Dictionary) -> dict[int, int]:
         had, has = _parents(before, old), _parents(made, new)
         for parents, mode in ((has - had, modes.SHARE_ROW_EXCLUSIVE_LOCK), (had - has, modes.ACCESS_EXCLUSIVE_LOCK)):
             for parent in parents:
-                if parent < before.next_table_id:
-                    locks[parent] = max(locks.get(parent, 0), mode)
+                if (table := before.table_by_id(parent)) is not None:
+                    locks |= {one.id: max(locks.get(one.id, 0), mode) for one in subtree_of(before, table)}
     return locks
 
 

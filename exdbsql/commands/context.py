@@ -128,6 +128,9 @@ class CommandCoordination(Protocol):
     def lock_table(self, store: TableStore, mode: int, waits: bool) -> bool:
         """Lock a table, or return False."""
 
+    def await_table(self, table_id: int, mode: int, waits: bool) -> bool:
+        """Lock a table and release it. Return False if it is busy, or has been dropped."""
+
     def await_writers(self, table_id: int) -> None:
         """Wait for the transactions that are writing to a table. New writers do not wait."""
 

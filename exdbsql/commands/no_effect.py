@@ -1,11 +1,13 @@
 """VACUUM, ANALYZE and REINDEX, which change no data. REINDEX checks the rows of functional indexes."""
 
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.stored_names import bare_name, split_name, stored_schema
+from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.errors import ProgrammingError
@@ -36,12 +38,15 @@ class NoEffect:
         relations: the relations that it names.
         kind: the word after REINDEX.
         schema: the name after REINDEX SCHEMA.
+        analyzes, skips_locked: whether it has ANALYZE, and SKIP_LOCKED.
     """
 
     tag: str
     relations: tuple[Relation, ...] = ()
     kind: str = ""
     schema: str = ""
+    analyzes: bool = False
+    skips_locked: bool = False
 
     def check(self, names: Names) -> list[str]:
         """Return a warning for each relation that VACUUM or ANALYZE skips, because the current role does not own it.
@@ -71,6 +76,13 @@ class NoEffect:
                 reason = f"only table or database owner can {self.tag.lower()} it"
                 warnings.append(f'WARNING: skipping "{bare_name(name)}" --- {reason}')
         return warnings
+
+    def owned_tables(self, names: Names) -> list[str]:
+        """The tables that VACUUM or ANALYZE names, without those that `check` warns about."""
+        access, user = names.dictionary.access, names.path.user
+        owns_database = access.owns(user, ObjectKey("database", names.path.database))
+        named = [] if self.kind else [_stored_name(relation, names) for relation in self.relations]
+        return [name for name in named if owns_database or access.owns(user, ObjectKey("table", name))]
 
     def indexes(self, names: Names) -> list[IndexDef]:
         """The indexes from CREATE INDEX and EXCLUDE that a REINDEX covers."""
@@ -138,11 +150,13 @@ def read_reindex(reader: TokenReader) -> NoEffect:
 
 def _maintenance(reader: TokenReader, tag: str, *options: str) -> NoEffect:
     if reader.next_is_symbol("("):
-        reader.inside_parentheses()
+        words = [token.value.lower() for token in scan(reader.slice(*reader.inside_parentheses()))]
+        given = {word for word, value in pairwise([*words, ","]) if value not in ("false", "off", "0")}
     else:
-        for option in options:
-            reader.accept(option)
-    return NoEffect(tag, relations=() if reader.peek() is None else _relations(reader))
+        given = set(filter(reader.accept, options))
+    relations = () if reader.peek() is None else _relations(reader)
+    analyzes = tag == "ANALYZE" or not given.isdisjoint(("analyze", "analyse"))
+    return NoEffect(tag, relations, analyzes=analyzes, skips_locked="skip_locked" in given)
 
 
 def _relations(reader: TokenReader) -> tuple[Relation, ...]:

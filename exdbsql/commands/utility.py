@@ -23,6 +23,7 @@ from exdbsql.commands.definitions.roles import has_effect, parse_access, skips_u
 from exdbsql.commands.definitions.skip_notices import skip_notices
 from exdbsql.commands.definitions.truncate import truncate
 from exdbsql.commands.lock_table import lock_tables
+from exdbsql.commands.maintenance_locks import await_tables
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.planning.statement_cache import DdlText
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, executed_query, run_prepared
@@ -146,6 +147,8 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             for warning in statement.check(session.names):
                 session.notice(warning)
             _reindex(session, statement)
+            if session.coordination.waits:
+                await_tables(session, statement)
             return _done(statement.tag)
         case AccessText():
             return _change_access(session, database, statement)

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.harmless import is_column
 from exdbsql.engine.query.codegen.part_order import may_change_a_row_twice
 from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
@@ -15,10 +16,13 @@ from exdbsql.engine.query.ir.statements import (
     Delete,
     Insert,
     Merge,
+    OnConflict,
     Update,
     as_tuple,
 )
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
+from exdbsql.engine.txn.lock_needs import key_columns
+from exdbsql.schema.base.lock_modes import PROBE, REPLACED, UPDATED
 from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.table import Table
 
@@ -34,6 +38,15 @@ def assigned_columns(row: CheckedRow, values: Sequence[Expr], old_rel: int) -> f
     """The positions at which a new row may differ from the row of relation `old_rel`."""
     assigned = frozenset(at for at, value in enumerate(values) if not is_column(value, old_rel, at))
     return assigned.union(at for at, _ in row.generated)
+
+
+def conflict_mode(conflict: OnConflict, store: TableStore) -> int:
+    """The lock of ON CONFLICT on an existing row. A key from ``excluded`` usually stays, or else its check locks it."""
+    if (values := conflict.new_row) is None:
+        return PROBE
+    rels = conflict.old_rel, conflict.excluded_rel
+    keys = (at for at in key_columns(store) if store.definition.columns[at].generated is None)
+    return UPDATED if all(any(is_column(values[at], rel, at) for rel in rels) for at in keys) else REPLACED
 
 
 def calls_volatile(value: object) -> bool:

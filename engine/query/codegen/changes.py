@@ -35,7 +35,6 @@ from exdbsql.engine.query.ir.statements import (
 from exdbsql.engine.query.ir.volatility import called_routines, differs_per_row, is_volatile
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS
 from exdbsql.engine.txn.writes.statement import Target
-from exdbsql.schema.base.lock_modes import PROBE, UPDATED
 
 
 class StatementCompiler:
@@ -213,7 +212,10 @@ class ChangeCompiler:
         return self._loop("for row in rows:", body)
 
     def _upsert(self, conflict: OnConflict, accepting: list[str]) -> list[str]:
-        mode, inserting = PROBE if conflict.new_row is None else UPDATED, self._writing_row("INSERT")
+        mode, inserting = (
+            steps.conflict_mode(conflict, self.module.database.table(self.change.row.table.name)),
+            self._writing_row("INSERT"),
+        )
         updating = self._updating_conflict(conflict)
         may_repeat = bool(updating) and not (self.has_one_row or self.statement.bound.is_batch)
         if may_repeat:

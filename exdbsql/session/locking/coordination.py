@@ -166,6 +166,15 @@ class SessionCoordination(SessionLocks):
                 return False
         return True
 
+    def await_table(self, table_id: int, mode: int, waits: bool) -> bool:
+        """Lock a table and release it. Return False if it is busy, or has been dropped."""
+        store, position, is_free = self._engine.tables_by_id.get(table_id), self.position, True
+        if store is not None:
+            with suppress(ClusterError):  # Maintenance needs no quorum.
+                is_free = self._lock_tables([store], mode, waits)
+            self.unlock_from(position)
+        return is_free and table_id in self._engine.tables_by_id
+
     def await_writers(self, table_id: int) -> None:
         """Wait for the transactions that are writing to a table, on all nodes. New writers do not wait."""
         store = self._engine.tables_by_id.get(table_id)

@@ -33,7 +33,12 @@ def cluster(tmp_path_factory):
 @pytest.fixture
 def after_wait(cluster):
     """Run a statement that waits for a transaction of another node, and return its rows."""
-    with cluster.connect(1) as one, cluster.connect(2) as two, ThreadPoolExecutor() as pool:
+    with (
+        cluster.connect(1) as one,
+        cluster.connect(2) as two,
+        cluster.connect(2) as watcher,
+        ThreadPoolExecutor() as pool,
+    ):
 
         def race(first, second):
             run(two, "SET row_locks = wait; TRUNCATE t; INSERT INTO t VALUES (0, 1, 0)")
@@ -41,7 +46,7 @@ def after_wait(cluster):
             run(one, f"{begin}; LOCK t; COMMIT; {begin}; {first}")
             future = pool.submit(run, two, f"{begin}; {second}")
             try:
-                eventually(lambda: one.execute("SELECT 1 FROM pg_locks WHERE NOT granted").fetchall(), "it waits")
+                eventually(lambda: watcher.execute("SELECT 1 FROM pg_locks WHERE NOT granted").fetchall(), "it waits")
             finally:
                 one.execute("COMMIT")
             try:

@@ -305,3 +305,27 @@ def test_merge_chooses_actions_for_both_sides_after_a_wait(one, two, blocked, me
     )
     one.commit()
     assert sorted(merged()) == actions
+
+
+def test_an_upsert_that_sets_a_key_excludes_key_share(one, two, blocked, query):
+    upsert, share = "INSERT INTO c VALUES (1) ON CONFLICT (id) DO UPDATE SET id = ", "SELECT id FROM c FOR KEY SHARE"
+    one.execute(upsert + "excluded.id")
+    assert len(query(two, share + " NOWAIT")) == 3
+    two.rollback()
+    one.execute(upsert + "1")
+    shared = blocked(two, share)
+    one.commit()
+    assert len(shared()) == 3
+
+
+def test_vacuum_waits_for_a_table_unless_it_skips_it(one, two):
+    two.autocommit = True
+    two.execute("SET lock_timeout = 10")
+    one.execute("LOCK c IN SHARE MODE")
+    two.execute("VACUUM (ANALYZE, SKIP_LOCKED) c")
+    with pytest.raises(exdbsql.OperationalError, match="lock timeout"):
+        two.execute("ANALYZE (SKIP_LOCKED off) c")
+    one.commit()
+    two.execute("BEGIN")
+    two.execute("ANALYZE c")
+    one.execute("LOCK c NOWAIT")
