@@ -49,6 +49,7 @@ SECTIONS = {
     "sites": Section("sites.py", "--sites 2 --history 200 --collected 2000 --idle-seconds 1"),
     "search": Section("search.py", "--rows 10000 --runs 20 --workloads jsonb exclusion"),
     "routines": Section("routines.py", "--rounds 1"),
+    "lookups": Section("lookups.py", "--rows 2000 --rounds 1"),
     "embedded": Section("application.py --modes default,locks", "--orders 2000 --rounds 1"),
 }
 
