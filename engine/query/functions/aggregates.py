@@ -98,7 +98,7 @@ def find_aggregate(name: str, argument: SqlType | None) -> AggregateFunction | N
     if name == "string_agg" and argument == BYTEA:
         return AggregateFunction(BYTEA, "string_agg({0})")
     if name == "string_agg":
-        return AggregateFunction(TEXT, "string_agg({0})") if argument.is_text else None
+        return AggregateFunction(TEXT, "string_agg({0})") if argument.is_text or argument.is_oid_alias else None
     if argument.name == "interval" and name in ("sum", "avg"):
         return AggregateFunction(INTERVAL, f"{name}_interval({{0}})")
     if not argument.is_numeric:

@@ -204,6 +204,13 @@ class StatementContext:
             self.slots[slot].pinned = True
         return self._value_of(node, slot).value
 
+    def constant_text(self, arg: Expr) -> str | None:
+        """The value of a string literal, to which the plan is then pinned. None for any other expression."""
+        if isinstance(arg, Param) and arg.slot < len(self.literals):
+            self.slots[arg.slot].pinned = True
+            return str(self.literals[arg.slot].value)
+        return arg.value if isinstance(arg, Const) and isinstance(arg.value, str) else None
+
     def readers(self) -> list[Callable[[str], Any] | None]:
         """For each literal, what converts its lifted value to the type that it has by now."""
         return [reader_of(literal, slot.type) for literal, slot in zip(self.literals, self.slots, strict=False)]

@@ -43,6 +43,7 @@ from exdbsql.schema.types.sql_types import (
     INTERVAL,
     JSON,
     NUMERIC,
+    OID,
     REAL,
     TEXT,
     TIME,
@@ -94,6 +95,7 @@ def arithmetic(context: StatementContext, node: syntax.Node, op: str, left: Expr
     """``left op right`` with op one of ``+ - * / %``."""
     if left.type is None and right.type is None:
         raise ambiguous(context, node, op)
+    left, right = (convert(e, OID) if e.type and e.type.is_oid_alias else e for e in (left, right))
     special = find_operator(context, node, op, left, right)
     if special is not None:
         return interval_operations.folded(context, special)
@@ -292,12 +294,15 @@ def resolved(
 
 def comparable(context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr) -> tuple[Expr, Expr]:
     """Both sides of a comparison as values that Python compares as SQL does."""
-    if left.type is None and right.type is None:
+    known = left.type or right.type
+    is_name_order = known is not None and op in ("<", "<=", ">", ">=") and known.is_oid_alias
+    mode = STRICT if is_name_order else COMPARE  # An unknown name has no place in the order of OIDs.
+    if known is None:
         left, right = resolved(context, node, left, TEXT), resolved(context, node, right, TEXT)
     elif left.type is None:
-        left = resolved(context, node, left, right.known_type, COMPARE)
+        left = resolved(context, node, left, known, mode)
     elif right.type is None:
-        right = resolved(context, node, right, left.known_type, COMPARE)
+        right = resolved(context, node, right, known, mode)
     left, right = interval_operations.dates_at_midnight(left, right) or (left, right)
     a, b = operand_types(context, node, op, left, right)
     return compared_as(left, a), compared_as(right, b)
@@ -342,7 +347,7 @@ def concatenation(context: StatementContext, node: syntax.Node, left: Expr, righ
         return special
     unknown = BYTEA if BYTEA in (left.type, right.type) else TEXT
     sides = [resolved(context, node, e, unknown) if e.type is None else e for e in (left, right)]
-    if not any(e.known_type.is_text for e in sides):
+    if not any(e.known_type.is_text or e.known_type.is_oid_alias for e in sides):
         if all(e.known_type.name == "bytea" for e in sides):
             return Call(sides[0].type, left.nullable or right.nullable, "||", "concatenated({0}, {1})", tuple(sides))
         raise no_operator(context, node, "||", sides)

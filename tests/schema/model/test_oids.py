@@ -85,3 +85,5 @@ def test_the_driver_takes_names_or_oids_and_returns_strings(con):
 def test_a_value_still_serves_as_text(con):
     query = "SELECT upper(pg_typeof(1)), pg_typeof(1) LIKE 'int%', 1259::regclass = 'gone', pg_typeof(1) = 'a'::text"
     assert con.execute(query).fetchall() == [("INTEGER", True, False, False)]
+    query = "SELECT coalesce(to_regclass('gone'), 'none'), string_agg(pg_typeof(1), ','), pg_typeof(1) || 1"
+    assert con.execute(query).fetchall() == [("none", "integer", "integer1")]

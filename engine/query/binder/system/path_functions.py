@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
+from exdbsql.engine.query.ir.expressions import Call, Const
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name
@@ -40,7 +40,7 @@ def under_search_path(context: StatementContext, call: Call) -> Call:
     if call.name in _TAKE_RELATIONS and call.args[0].type is not None and call.args[0].type.is_text:
         resolve = _table if call.name == "table_digest" else _sequence
         function = context.made.setdefault(resolve.__name__, text_cache(64)(lambda text: resolve(names, text)))
-        text = _constant_text(context, call.args[0]) if call.name == "nextval" else None
+        text = context.constant_text(call.args[0]) if call.name == "nextval" else None
         if text is None:
             note_names(ALL_NAMES)
         else:
@@ -51,14 +51,6 @@ def under_search_path(context: StatementContext, call: Call) -> Call:
         )
         return replace(call, args=(name, *call.args[1:]))
     return call
-
-
-def _constant_text(context: StatementContext, arg: Expr) -> str | None:
-    """The value of a string literal, to which the plan is then pinned. None for any other expression."""
-    if isinstance(arg, Param) and arg.slot < len(context.literals):
-        context.slots[arg.slot].pinned = True
-        return str(context.literals[arg.slot].value)
-    return arg.value if isinstance(arg, Const) and isinstance(arg.value, str) else None
 
 
 def _current_schema(transaction: Any) -> str | None:
