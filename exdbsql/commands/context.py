@@ -217,6 +217,9 @@ class CommandSession(Protocol):
     def plan(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Plan a query or a data-modifying statement. `parameters` give the types that the text leaves open."""
 
+    def try_plan(self, sql: str, parameters: Parameters) -> object:
+        """The plan of a text, or None if it is invalid."""
+
     def plan_query(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Plan a query."""
 

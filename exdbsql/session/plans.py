@@ -223,14 +223,14 @@ class SessionPlans:
     def try_plan(self, sql: str, parameters: Any) -> object:
         """Like `prepare`, but an invalid text gives None and does not fail the transaction."""
 
-        def look_up() -> object:
+        def look_up(sql: str, parameters: Any) -> object:
             try:
                 return self._look_up(sql, parameters)
             except ProgrammingError:
                 self._guard.running.shield()
                 return None
 
-        return self._guard.run_guarded(look_up)
+        return self._guard.run_guarded(look_up, sql, parameters)
 
     def check_preparable(self, sql: str, typed_sql: str) -> tuple[str, PlannedStatement]:
         """Plan a text for PREPARE, so that its errors are found now. A utility statement raises 42601.

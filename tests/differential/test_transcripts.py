@@ -1,4 +1,4 @@
-"""Sessions recorded on PostgreSQL 15. Each line holds a statement and its rows, its SQLSTATE or null."""
+"""Sessions recorded on PostgreSQL 15 or 18. Each line holds a statement and its rows, its SQLSTATE or null."""
 
 import json
 from contextlib import closing

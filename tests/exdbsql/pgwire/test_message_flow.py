@@ -132,6 +132,12 @@ FLOWS = {
         query("BEGIN; DECLARE c CURSOR FOR VALUES (1), (2)") + execute(1, "c") + execute(0, "c") + SYNC,
         "C C ZT D:1 s D:2 C ZT",
     ),
+    "cursor hides its keys": (
+        query("BEGIN; CREATE TABLE h AS VALUES (7), (8); DECLARE c CURSOR FOR SELECT * FROM h")
+        + execute(1, "c")
+        + query("DELETE FROM h WHERE CURRENT OF c; DECLARE d CURSOR FOR SELECT sum(column1) FROM h; FETCH d"),
+        "C C C ZT D:7 s C C T D:8 C ZT",
+    ),
     "names": (
         parse("SELECT 1", "s") * 2 + SYNC + query("EXECUTE s; DEALLOCATE s") + bind(name="s") + SYNC,
         "1 E:42P05 ZI T D:1 C C ZI E:26000 ZI",
