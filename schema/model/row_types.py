@@ -57,9 +57,11 @@ def system_columns(relation: SystemRelation) -> tuple[Column, ...]:
 
 @lru_cache(maxsize=1024)
 def system_table(stored: str) -> Table | None:
-    """The system relation with a stored name, as a table that has its columns."""
+    """The system relation with a stored name, as a table that has its columns. All databases share its row type."""
     found = stored_system_relation(stored)
-    return None if found is None else Table(found.oid, stored, TableKind.LOCAL, system_columns(found))
+    if found is None:
+        return None
+    return Table(found.oid, stored_name("", found.schema, found.name), TableKind.LOCAL, system_columns(found))
 
 
 def find_type(dictionary: "Dictionary", name: str) -> SqlType | None:

@@ -34,7 +34,9 @@ from exdbsql.schema.values.record import Shape
 
 NAME_CONVERSION: Final = "object_name"
 """The name of a `Call` that reads or prints a type such as regclass."""
-_RESTRICTED_STRINGS: Final = (NAME.name, CHAR.name, "aclitem")
+_SPECIAL_STRINGS: Final = (CHAR.name, "aclitem")
+"""They work as text, but only strings convert to them."""
+_RESTRICTED_STRINGS: Final = (NAME.name, *_SPECIAL_STRINGS)
 _RANK: Final = {t.name: float(rank) for rank, t in enumerate(NUMBER_LADDER)}
 _RANK[OID.name] = _RANK[BIGINT.name] + 0.5
 
@@ -92,7 +94,7 @@ def first_string_type(types: Sequence[SqlType | None]) -> SqlType | None:
     first = known[0]
     if all(t == first for t in types):
         return first
-    if (first.element or first).name in (CHAR.name, "aclitem") and any(t != first for t in known):
+    if (first.element or first).name in _SPECIAL_STRINGS and any(t != first for t in known):
         return first.represented_as
     name = next((t for t in known if (t.element or t) == NAME), None)
     return first.unconstrained if name is None or (first.element or first) == TEXT else name
@@ -163,7 +165,7 @@ def can_convert_implicitly(source: SqlType, target: SqlType) -> bool:
         return True
     base = source.represented_as
     if source.is_oid_alias:
-        return target.is_text and target != CHAR
+        return target.is_text and target.name not in _SPECIAL_STRINGS
     return base is not source and can_convert_implicitly(base, target)
 
 
@@ -178,7 +180,7 @@ def _can_convert_row(source: SqlType, target: SqlType) -> bool:
 
 def can_assign(source: SqlType, target: SqlType) -> bool:
     """Whether INSERT and UPDATE may put a value of `source` into a column of `target` without a cast."""
-    if (_is_string(target) and target != CHAR) or can_convert_implicitly(source, target):
+    if (_is_string(target) and target.name not in _SPECIAL_STRINGS) or can_convert_implicitly(source, target):
         return True
     if source.element is not None and target.element is not None:
         return can_assign(source.element, target.element)
@@ -235,7 +237,7 @@ def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tupl
         return cast.template.replace("{length}", str(target.length)), cast.checked, cast.names
     if source.is_record and target.is_record and _can_convert_row(source, target):
         return ("to_row({0})", False, (("to_row", target.coerce),)) if target.is_composite else ("{0}", False, ())
-    if target.name in (CHAR.name, "aclitem"):
+    if target.name in _SPECIAL_STRINGS:
         raise TypeError(f"{source} to {target}")
     if target.is_text:
         template, names = _to_text(source)

@@ -59,6 +59,21 @@ def test_row_types_and_views_survive_a_restart(tmp_path):
         assert rows(con, "SELECT pg_get_function_result('named'::regproc)") == [("SETOF pg_class",)]
 
 
+def test_a_second_database(ours):
+    ours.execute("CREATE DATABASE second")
+    with psycopg.connect(ours.info.dsn, dbname="second") as other:
+        other.execute(
+            "CREATE FUNCTION method(c pg_class) RETURNS pg_am RETURN (SELECT m FROM pg_am m WHERE oid = c.relam)"
+        )
+        other.execute("CREATE VIEW v AS SELECT (method(c)).amname, pg_typeof(c)::text FROM pg_class c WHERE oid = 1259")
+        assert rows(other, "TABLE v") == [("heap", "pg_class")]
+        assert rows(other, "SELECT method(NULL::pg_class), pg_typeof(c)::text FROM pg_class c LIMIT 1") == [
+            (None, "pg_class")
+        ]
+        assert rows(other, "SELECT DISTINCT table_catalog FROM information_schema.tables") == [("second",)]
+        other.execute("DROP FUNCTION method(pg_class) CASCADE")
+
+
 def test_visibility_follows_the_current_role(con):
     run_script(
         con,
@@ -108,6 +123,11 @@ def test_an_aclitem_is_also_text(con):
     run_script(con, "CREATE TABLE t (); GRANT SELECT ON t TO PUBLIC")
     values = "relacl[2] LIKE '=%', upper(relacl[2]), (relacl || 'x'::text)[3], 'x'::text = ANY (relacl)"
     assert rows(con, f"SELECT {values} FROM pg_class WHERE relname = 't'") == [(True, "=R/EXDB", "x", False)]
+    con.execute("CREATE TABLE items (item aclitem)")
+    for value, state in (("1", "42804"), ("'x'::text", "22P02"), ("'x'::name", "22P02"), ("'x'::char(2)", "22P02")):
+        with pytest.raises(exdbsql.Error) as caught:
+            con.execute(f"INSERT INTO items VALUES ({value})")
+        assert caught.value.sqlstate == state
 
 
 @pytest.mark.slow
