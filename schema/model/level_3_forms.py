@@ -3,18 +3,20 @@
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.nested_types import is_plain_domain
-from exdbsql.schema.types.sql_types import CHAR, SqlType
+from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
-_NEW_IN_ROUTINES: Final = ('"char"', "regcollation", "regoper", "regoperator")
+_NEW_TYPES: Final = ('"char"', "aclitem", "pg_lsn", "pg_snapshot", "txid_snapshot", "xid8")
+_NEW_IN_ROUTINES: Final = (*_NEW_TYPES, "regcollation", "regoper", "regoperator")
 
 
 def level_3_forms(before: "Dictionary", made: "Dictionary") -> Iterator[str]:
@@ -38,8 +40,9 @@ def level_3_forms(before: "Dictionary", made: "Dictionary") -> Iterator[str]:
 def _identifier_types(part: str, value: Any) -> Iterator[str]:
     """The types of the catalogs that a column or a routine could not have before."""
     if part == "routines":
-        for text in (text.removesuffix("[]") for one in value for text in one.types):
-            if text in _NEW_IN_ROUTINES or user_type_name(text) in STANDARD_DOMAIN_OIDS:
+        for text in (text.removesuffix("[]").removeprefix("pg_catalog.") for one in value for text in one.types):
+            name = user_type_name(text) or ""
+            if text in _NEW_IN_ROUTINES or name in STANDARD_DOMAIN_OIDS or stored_system_relation(name):
                 yield text
     types = value.column_types if part == "tables" else [base_and_domain(value)[0]] if part == "types" else ()
-    yield from (one.name for t in types for one in t.scalar_types if one.is_oid_alias or one == CHAR)
+    yield from (one.name for t in types for one in t.scalar_types if one.is_oid_alias or one.name in _NEW_TYPES)

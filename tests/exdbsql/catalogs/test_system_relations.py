@@ -8,6 +8,7 @@ import pytest
 import exdbsql
 from exdbsql.engine.query.catalog.row_functions import row_function
 from exdbsql.schema.catalogs.declarations import system_relations
+from exdbsql.schema.model.level_3_forms import level_3_forms
 from tests.executed_lines import lines_of
 from tests.sql_scripts import run_script
 from waiting import eventually
@@ -72,6 +73,18 @@ def test_a_second_database(ours):
         ]
         assert rows(other, "SELECT DISTINCT table_catalog FROM information_schema.tables") == [("second",)]
         other.execute("DROP FUNCTION method(pg_class) CASCADE")
+
+
+def test_the_types_of_the_catalogs_need_level_3(ours, database):
+    for definition in (
+        "TABLE lists AS SELECT relacl FROM pg_class",
+        "TABLE positions (at pg_lsn)",
+        "FUNCTION f(pg_lsn) RETURNS int RETURN 1",
+        "FUNCTION g(pg_class) RETURNS int RETURN 1",
+    ):
+        before = database.engine.dictionary
+        ours.execute(f"CREATE {definition}")
+        assert list(level_3_forms(before, database.engine.dictionary)), definition
 
 
 def test_visibility_follows_the_current_role(con):
