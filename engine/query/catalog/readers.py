@@ -39,7 +39,9 @@ def _dependents(source: CatalogSource, oid: int) -> CatalogSource:
     if name is None:
         return source
     owners = [name, *source.owners(oid)]
-    entries = known.dependents(*((word, one) for one in owners for word in ("name", "columns", "parent", "type")))
+    entries = known.dependents(
+        *((word, one) for one in owners for word in ("name", "columns", "parent", "partition of", "type"))
+    )
     users = (known.indexes[key].table if part == "indexes" else key for part, key in entries if isinstance(key, str))
     return source.only([*owners, *users])
 
