@@ -47,7 +47,7 @@ from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.model.stored_calls import calls_in
-from exdbsql.schema.model.stored_texts import texts_of
+from exdbsql.schema.model.stored_texts import CODE_PARTS, texts_of
 from exdbsql.schema.model.table import Column, CommentKey, Table
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.composite_types import Composite
@@ -217,7 +217,7 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         yield from (("routine", call.stored(database)) for call in calls_in(stored.text))
         yield from (_extension_term(key, name) for name in mentioned_extensions(stored.text))
         yield from [("indexed calls", "")] * (part == "indexes" and bool(calls_in(stored.text)))
-        for reference in code_references(stored.text) if part in ("routines", "triggers") else ():
+        for reference in code_references(stored.text) if part in CODE_PARTS else ():
             yield from _reference_terms(reference, database)
     texts: list[str | None] = []
     if part == "tables":

@@ -16,6 +16,7 @@ from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.base.identifiers import did_you_mean, quote_name
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.tokens import closing_token, scan
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.canonical import called_name, canonical_text
 from exdbsql.schema.syntax import nodes
@@ -85,11 +86,16 @@ def trigger_condition(text: str) -> str:
 
 
 def policy_expression(text: str) -> str:
-    """The canonical text of USING or WITH CHECK."""
+    """The canonical text of USING or WITH CHECK. It loses its outer parentheses, of which each dump adds a pair."""
     for parameter in find_all(_parse(text), nodes.Parameter):
         message = "parameters are not allowed in policy expressions"
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_PARAMETER, position=parameter.start, statement=text)
-    return canonical_text(text)
+    text = canonical_text(text)
+    while text.startswith("(") and not isinstance(_parse(text), nodes.Subquery):
+        if (closing := closing_token(scan(text))) is None or closing.end < len(text):
+            break
+        text = text[1:-1]
+    return text
 
 
 def row_references(condition: str) -> list[tuple[str, str | None, nodes.ColumnRef | nodes.Star]]:
