@@ -40,7 +40,7 @@ def _moved(before: "Dictionary", made: "Dictionary") -> list[tuple[Table | None,
 
 def narrowed_leaves(before: "Dictionary", made: "Dictionary") -> dict[int, Table]:
     """The leaves whose rows may no longer fit, by ID, each with the new or default partition that it is part of."""
-    found = {}
+    found: dict[int, Table] = {}
     for _, new in _moved(before, made):
         if new is not None and (parent := parent_of(made, new)) is not None:
             for top in filter(None, (default_partition(made, parent), new)):

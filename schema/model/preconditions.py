@@ -3,7 +3,7 @@
 1. Each entry that the delta writes is unchanged. That includes the absence of the names that it takes.
 2. Whatever these entries depend on (:mod:`exdbsql.schema.model.dependencies`) is unchanged.
 3. Whatever the delta drops or changes has no new or changed dependent.
-4. No routine or type changes beside a new index that calls a routine, because a body may use any of them.
+4. No routine or type changes beside a new index or partition key that calls a routine, because a body may use any of them.
 5. The roles that ran the statements have lost no right to the objects.
 6. The tables of a partition tree that it relies on have the same definitions, indexes, triggers and partitions.
 
@@ -25,7 +25,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_from_wire, key_to_wire, value_to_wire
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
-from exdbsql.schema.model.partition_changes import relied_on_tables
+from exdbsql.schema.model.partition_changes import PARTITIONED, relied_on_tables
 from exdbsql.schema.model.partition_tree import partitions_of
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.routines import Routine
@@ -155,6 +155,8 @@ def _needs(after: Dictionary, part: str, key: Any, old: Any, new: Any) -> Iterat
     yield from (term for term in terms if term[0] not in _ONLY_FOR_LOOKUPS)
     if part == "indexes" and new is not None and _calls_routine(after, key):
         yield "code", ""
+    if part == "tables" and old is None and new is not None and _key_calls_routine(after, new):
+        yield "code", ""
     if part in ("routines", "types", "extensions"):
         yield "routine indexes", ""
     if part == "roles" and new is not None:
@@ -167,10 +169,14 @@ def _needs(after: Dictionary, part: str, key: Any, old: Any, new: Any) -> Iterat
             yield word, name
 
 
-def _calls_routine(dictionary: Dictionary, index: str) -> bool:
-    return any(
-        term[0] == "routine" and term[1] in dictionary.routines for term in dictionary.terms_of("indexes", index)
-    )
+def _calls_routine(dictionary: Dictionary, name: str, part: str = "indexes") -> bool:
+    return any(term[0] == "routine" and term[1] in dictionary.routines for term in dictionary.terms_of(part, name))
+
+
+def _key_calls_routine(dictionary: Dictionary, table: Table) -> bool:
+    """The answer is also true if only another expression of a table with a computed key calls one."""
+    is_computed = table.partition_key is not None and any(part.expression for part in table.partition_key.parts)
+    return is_computed and _calls_routine(dictionary, table.name, "tables")
 
 
 def _provided(before: Dictionary, part: str, key: Any, old: Any, new: Any) -> Iterator[Term]:
@@ -291,7 +297,9 @@ def _state(dictionary: Dictionary, term: Term) -> tuple[int, Any]:
             indexes = (
                 sorted(dictionary.references.keys(("indexed calls", ""), "indexes")) if dictionary.routines else ()
             )
-            return 0, [_entry_state(dictionary, "indexes", one) for one in indexes if _calls_routine(dictionary, one)]
+            states = [_entry_state(dictionary, "indexes", one) for one in indexes if _calls_routine(dictionary, one)]
+            tables = map(dictionary.table, sorted(dictionary.structure.keys(PARTITIONED, "tables")))
+            return 0, [*states, *(one.partition_key for one in tables if _key_calls_routine(dictionary, one))]
         case "routine":
             overloads = dictionary.routines.get(name, ())
             return 0, [[one.kind, one.signature, one.result, one.volatility] for one in overloads] or None

@@ -5,7 +5,6 @@ from pathlib import Path
 
 import psycopg
 import pytest
-from test_catalog_tools import database
 
 from benchmarks.postgres_server import PostgresServer
 
@@ -15,6 +14,10 @@ COMMANDS = (r"\d p", r"\d p1", r"\d other.p1a", r"\d pd", r"\d pe", r"\d pe2", "
 
 @pytest.mark.slow
 def test_a_round_trip(run, ports, tmp_path):
+    def database(server, name, script):
+        run("psql", "--set=ON_ERROR_STOP=1", server, stdin=f"CREATE DATABASE {name};\n\\connect {name}\n{script}")
+        return f"{server} dbname={name}"
+
     def described(address):
         return run("psql", *(f"--command={one}" for one in ("SET TIME ZONE 'UTC'", *COMMANDS)), address)
 

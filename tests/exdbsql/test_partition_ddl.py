@@ -112,6 +112,14 @@ def test_locks(database, ddl, expected):
     assert {name: mode.removesuffix("Lock") for name, mode in held} == expected
 
 
+def test_the_function_of_a_key_stays(pair):
+    first, second = pair
+    define = "CREATE OR REPLACE FUNCTION f(int) RETURNS int IMMUTABLE RETURN $1 + {}".format
+    assert run(first, define(1), "COMMIT", define(2)) is None
+    assert run(second, "CREATE TABLE q (k int) PARTITION BY LIST (f(k))", "COMMIT", define(3)) == "0A000"
+    assert run(first, "COMMIT") in ("0A000", "40001")
+
+
 def test_a_distributed_tree(nodes):
     con = nodes[0].connect()
     parent = "CREATE DISTRIBUTED TABLE p (k int PRIMARY KEY, v text) PARTITION BY LIST (k)"

@@ -12,7 +12,10 @@ from exdbsql.schema.model.partition_tree import key_as_index
 from exdbsql.schema.model.partitions import KeyPart
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.table_rules import require_order
-from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
+from exdbsql.schema.syntax.nodes import Collate
+from exdbsql.schema.syntax.parse import parse_expression
+from exdbsql.schema.syntax.tree import find_all
+from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS, is_icu
 from exdbsql.schema.types.partition_hash import key_hasher
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -47,6 +50,8 @@ def _check_expression(dictionary: Dictionary, table: Table, text: str) -> None:
     if is_volatile(value) or evaluated_in_utc(value) != value:
         message = "functions in partition key expression must be marked IMMUTABLE"
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+    if any(find_all(parse_expression(text), Collate)):
+        raise NotSupportedError("COLLATE inside a partition key expression is not supported")
     if not referenced_columns(text):
         message = "cannot use constant expression as partition key"
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
@@ -55,8 +60,8 @@ def _check_expression(dictionary: Dictionary, table: Table, text: str) -> None:
 def _check_collation(table: Table, part: KeyPart, strategy: str) -> None:
     columns = referenced_columns(part.expression) if part.expression else (part.name,)
     for name in filter(None, [part.collation, *(table.column(one).collation for one in columns)]):
-        if strategy == "range" and name not in CODE_POINT_COLLATIONS:
+        if name not in CODE_POINT_COLLATIONS and (strategy == "range" or not is_icu(name)):
             raise NotSupportedError(
-                f'collation "{name}" in a range partition key is not supported',
-                detail="Its order can differ between the nodes.",
+                f'collation "{name}" in a {strategy} partition key is not supported',
+                detail="Partition bounds compare text by code point.",
             )

@@ -88,15 +88,16 @@ def _record(steps: Steps, name: str, copy: Member, original: Member) -> None:
 
 def follow_rename(steps: Steps, before: "Dictionary", name: str, kind: CopyKind, old: str, new: str) -> None:
     """Update the records of a renamed member, in its own table and in the partitions of that table."""
-    for table, field in ((name, "name"), *((one, "original") for one in steps.partitions(name))):
-        if (place := before.tables[table].partition_of) is not None:
+    renamed = {(kind, bare_name(old)): bare_name(new)}
+    if (place := before.tables[name].partition_of) is not None:
+        copies = (one._replace(name=renamed.get((one.kind, one.name), one.name)) for one in place.copies)
+        steps.place(name, place._replace(copies=tuple(sorted(copies))))
+    for partition in steps.partitions(name):
+        if (place := before.tables[partition].partition_of) is not None:
             copies = (
-                Copy(**one._asdict() | {field: bare_name(new)})
-                if (one.kind, getattr(one, field)) == (kind, bare_name(old))
-                else one
-                for one in place.copies
+                one._replace(original=renamed.get((one.kind, one.original), one.original)) for one in place.copies
             )
-            steps.place(table, place._replace(copies=tuple(sorted(copies))))
+            steps.place(partition, place._replace(copies=tuple(copies)))
 
 
 @recursive
