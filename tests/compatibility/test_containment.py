@@ -6,6 +6,7 @@ from dataclasses import MISSING, fields
 from released import ROOT
 
 from exdbsql.engine.compat import allow_list
+from exdbsql.engine.compat.level_1.binding import WITHOUT_PARTITIONS
 from exdbsql.engine.compat.rules import LEVEL_0_RULES
 from exdbsql.engine.query.functions.information_functions import SIGNATURES
 from exdbsql.engine.query.functions.registry import REGISTRY
@@ -58,6 +59,7 @@ def test_the_signatures_of_level_1_still_exist():
     """A changed signature would make old logs fail, because the allow-list would not find it."""
     current = [one for table in (REGISTRY.functions, REGISTRY.operators) for ones in table.values() for one in ones]
     current += system_views.MODULE.functions
+    current += WITHOUT_PARTITIONS.values()
     current += [Function(name, args, result, "") for name, (forms, result) in SIGNATURES.items() for args in forms]
     missing = allow_list.signatures() - set(map(allow_list.signature, current))
     assert missing == {f"to_reg{kind}(text)" for kind in ("class", "namespace", "role", "type")}  # bound by rule
@@ -87,6 +89,7 @@ def test_the_optional_fields_that_level_1_lacks():
     storage = {"Table.storage", "StorageSetting.storage", "Table.on_conflict", "StorageSetting.on_conflict"}
     assert unknown == {
         *storage,
+        *("Table.partition_key", "Table.partition_of"),
         *locks,
         *routines,
         *waivers,

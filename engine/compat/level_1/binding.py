@@ -36,7 +36,7 @@ _TAKE_AN_OID: Final = (
     *(f"pg_{of}_size" for of in ("relation", "table", "total_relation", "database")),
 )
 """A string constant is a number for these functions, and not a name."""
-_WITHOUT_PARTITIONS: Final = {
+WITHOUT_PARTITIONS: Final = {
     "pg_get_partkeydef": Function("pg_get_partkeydef", (BIGINT,), TEXT, "None", nullable=True),
     "pg_partition_ancestors": Function("pg_partition_ancestors", (BIGINT,), BIGINT, "[]", rows=(("relid", BIGINT),)),
 }
@@ -139,9 +139,9 @@ def _call(bind: Bind, binder: ExpressionBinder, node: syntax.Call) -> Expr:
     name = node.name if is_own else standard_call(node).name
     if not is_own and name not in allow_list.function_names():
         LEVEL_1.refuse(f"the function {name}()")
-    if name in _WITHOUT_PARTITIONS and not is_own:
+    if name in WITHOUT_PARTITIONS and not is_own:
         args = [binder.bind(arg) for arg in node.args]
-        if (found := resolve([_WITHOUT_PARTITIONS[name]], [arg.type for arg in args])) is not None:
+        if (found := resolve([WITHOUT_PARTITIONS[name]], [arg.type for arg in args])) is not None:
             call = operators.call_of(context, node, found, args)
             return binder.set_call(node, call, found) if found.function.rows else call
     is_constant = [isinstance(arg, (syntax.String, syntax.Null)) for arg in node.args]

@@ -16,7 +16,7 @@ from exdbsql.engine.query.catalog import (
 )
 from exdbsql.engine.query.catalog.exclusions import exclusion_definition, exclusions
 from exdbsql.engine.query.catalog.object_descriptions import descriptions_in
-from exdbsql.engine.query.catalog.object_names import ObjectNames
+from exdbsql.engine.query.catalog.partition_functions import PartitionLookups
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
@@ -35,7 +35,7 @@ from exdbsql.schema.values.array import Array
 _T = TypeVar("_T")
 
 
-class Lookups(ObjectNames):
+class Lookups(PartitionLookups):
     """The functions for one dictionary and search path. Most methods have the names of their SQL functions."""
 
     def __init__(self, source: CatalogSource) -> None:
@@ -61,6 +61,8 @@ class Lookups(ObjectNames):
 
     def pg_get_expr(self, text: str, relation: int, pretty: bool = False) -> str:
         """An expression from a catalog column."""
+        if text == "DEFAULT" or text.startswith("FOR VALUES "):
+            return self.shown_bound(text, relation)
         return self._source.expression_sql(text, self._source.dictionary.tables.get(self.relation(relation)), pretty)
 
     def pg_get_indexdef(self, oid: int, column: int = 0, pretty: bool = False) -> str | None:

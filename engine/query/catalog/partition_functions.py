@@ -2,7 +2,7 @@
 
 from exdbsql.engine.partitions.bounds import bounds_of
 from exdbsql.engine.query.catalog.definitions import index_part_sql
-from exdbsql.engine.query.catalog.lookups import Lookups
+from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.schema.model.partition_constraint import ConstraintWriter
 from exdbsql.schema.model.partition_members import index_subtree_of, table_of_index
 from exdbsql.schema.model.partition_printer import bound_sql, key_sql
@@ -11,16 +11,14 @@ from exdbsql.schema.model.partitions import PartitionOf
 from exdbsql.schema.model.table import IndexColumn, Table
 
 
-class PartitionLookups(Lookups):
-    """`Lookups` with the functions that know partitions."""
+class PartitionLookups(ObjectNames):
+    """The part of `Lookups` that concerns partitions."""
 
     def _table(self, oid: int) -> Table | None:
         return self._source.dictionary.tables.get(self.relation(oid))
 
-    def pg_get_expr(self, text: str, relation: int, pretty: bool = False) -> str:
-        """An expression from a catalog column, or the bound in ``relpartbound``."""
-        if text != "DEFAULT" and not text.startswith("FOR VALUES "):
-            return super().pg_get_expr(text, relation, pretty)
+    def shown_bound(self, text: str, relation: int) -> str:
+        """``pg_get_expr`` of ``relpartbound``."""
         if (table := self._table(relation)) is None or (place := table.partition_of) is None:
             return text
         types = bounds_of(self._source.dictionary, place.parent).types

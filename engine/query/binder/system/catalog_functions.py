@@ -105,10 +105,6 @@ def _implementation(context: StatementContext, name: str) -> Any:
         )  # Columns have the privileges of their table.
     if name == "pg_get_userbyid":
         return partial(role_name, context.dictionary.access)
-    if name.startswith(("pg_partition_", "pg_get_part", "pg_get_expr")):
-        from exdbsql.engine.query.catalog.partition_functions import PartitionLookups
-
-        return getattr(PartitionLookups(catalog_source(context)), name)
     return getattr(lookups(context), name)
 
 
