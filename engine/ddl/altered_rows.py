@@ -133,7 +133,10 @@ class Action:
             return set()
         changes = type_changes(self.statement)
         retyped = {one.name for one in changes if one.using or one.type != self.old.column(one.name).type}
-        return retyped - self.widened_columns
+        rekeyed = {
+            one.name for one in changes if self.new.column(one.name).key_rule != self.old.column(one.name).key_rule
+        }
+        return retyped - self.widened_columns | rekeyed
 
     @property
     def widened_columns(self) -> set[str]:

@@ -8,6 +8,7 @@ from exdbsql.schema.errors import DdlNotSupportedError
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import (
     AlterDatabase,
+    AlterObject,
     AlterRoutine,
     AlterSchema,
     AlterTable,
@@ -32,7 +33,7 @@ def _layout(table: Table) -> object:
     """What the rows and the indexes over them are made by, beside types: a column that may be NULL is ordered
     otherwise.
     """
-    columns = [(column.name, column.not_null, column.generated) for column in table.columns]
+    columns = [(column.name, column.not_null, column.generated, column.key_rule) for column in table.columns]
     return table.kind, columns, table.primary_key
 
 
@@ -71,7 +72,7 @@ def _adds_generated(before: Table, after: Table) -> bool:
 
 def only_renames(step: DdlStatement) -> bool:
     """Whether an action only renames something, and so needs no row validation."""
-    if isinstance(step, (SetSchema, AlterSchema, AlterDatabase, AlterRoutine)):
+    if isinstance(step, (SetSchema, AlterSchema, AlterDatabase, AlterRoutine, AlterObject)):
         return True
     return isinstance(step, AlterTable) and all(
         isinstance(action, RenameColumn | RenameConstraint | RenameTable) for action in step.actions
@@ -115,6 +116,8 @@ def refuse_by_rows(
         what = "NOT NULL"
     elif any(column.type != _was(before, column).type for column in after.columns):
         what = "another type"
+    elif any(column.key_rule != _was(before, column).key_rule for column in after.columns):
+        what = "another collation"
     elif _adds_generated(before, after):
         what = "a generated column"
     if what is not None:

@@ -73,6 +73,7 @@ def _signature(index: IndexDef, names: Mapping[str, str]) -> object:
             part.expression and with_renamed_columns(part.expression, names),
             None if part.expression else names.get(part.name, part.name),
             (part.descending, part.nulls_swapped, part.operator_class, part.class_sql, part.ignores_padding),
+            (part.collation, part.key_rule),
         )
         for part in index.columns
     )

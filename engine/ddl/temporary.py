@@ -41,6 +41,7 @@ from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDomain,
     AlterIndex,
+    AlterObject,
     AlterRoutine,
     AlterSequence,
     AlterTable,
@@ -61,6 +62,7 @@ from exdbsql.schema.model.ddl_statements import (
     Drop,
     DropExtension,
     DropIndex,
+    DropObject,
     DropRoutine,
     DropSequence,
     DropTable,
@@ -156,6 +158,9 @@ def _changes_used_type(statement: DdlStatement, own: Dictionary) -> bool:
         case DropRoutine() | AlterRoutine():
             targets = statement.names if isinstance(statement, DropRoutine) else (statement.target,)
             return bool(own.dependents(*(("routine", one.name) for one in targets)))
+        case DropObject(kind="collation") | AlterObject(kind="collation"):
+            names = statement.names if isinstance(statement, DropObject) else (statement.name,)
+            return bool(own.dependents(*(("collations", one) for one in names)))
         case DropExtension():
             return bool(own.dependents(*(("extension", bare_name(one)) for one in statement.names)))
         case _:

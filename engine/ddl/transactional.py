@@ -25,6 +25,8 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
         statement = _ignoring_padding(statement)
     else:
         statement = replace(statement, keeps_oids=False)
+        if isinstance(statement, CreateIndex):
+            statement = replace(statement, index=statement.index.without_inert_collations())
     catalog = private_catalog_of(database, transaction)
     by_table = dict(transaction.by_table)
     may_repeat = database.disk.is_open and not has_client_writes(transaction, catalog)

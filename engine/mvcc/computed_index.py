@@ -33,7 +33,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import REPLICATED, IndexColumn, IndexDef, UniqueKey
+from exdbsql.schema.model.table import REPLICATED, IndexDef, UniqueKey
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
@@ -230,5 +230,8 @@ def make_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary
 
 def make_unique_index(store: "TableStore", key: UniqueKey) -> Index:
     """The index of a UNIQUE constraint, with nothing in it yet."""
-    columns = tuple(map(IndexColumn, key.columns))
+    columns = store.definition.key_parts(key)
+    if any(part.key_rule for part in columns):
+        definition = IndexDef(key.name, store.name, columns, True, nulls_not_distinct=key.nulls_not_distinct)
+        return make_index(store, definition, Dictionary())
     return Index(store, key.name, columns, True, nulls_equal=key.nulls_not_distinct)

@@ -34,6 +34,8 @@ def is_functional(table: Table, definition: IndexDef) -> bool:
     """
     found = _nodes(definition)
     names = {node.parts[-1] for node in found if isinstance(node, nodes.ColumnRef)}
+    if table.has_key_rule(names) or any(part.key_rule for part in definition.columns):
+        return True
     types = [table.column(name).type for name in filter(table.has_column, names)]
     reads_no_zone = len(types) == len(names) and all(
         kind.is_text or kind.is_enum or kind.is_numeric or kind.name == "boolean" for kind in types

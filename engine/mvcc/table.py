@@ -232,7 +232,7 @@ class TableStore(Shortcuts, Storage):
         self.indexes: dict[str, Index] = {key.name: make_unique_index(self, key) for key in definition.uniques}
         self.unique_indexes: tuple[Index, ...] = tuple(self.indexes.values())
         self.checked_indexes = self.unique_indexes
-        self.functional_indexes: tuple[ComputedIndex, ...] = ()
+        self.functional_indexes = tuple(one for one in self.unique_indexes if isinstance(one, ComputedIndex))
         self.costly_indexes: tuple[ComputedIndex, ...] = ()
 
     def __repr__(self) -> str:
@@ -693,6 +693,7 @@ def shape_of(definition: Table) -> str:
         definition.primary_key.columns if definition.primary_key else (),
         [(key.columns, key.nulls_not_distinct) for key in definition.uniques],
         [check.expression for check in definition.checks],
+        *[(column.name, column.key_rule) for column in definition.columns if column.key_rule],
     )
     return hashlib.blake2b(repr(facts).encode(), digest_size=8).hexdigest()
 

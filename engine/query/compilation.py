@@ -22,7 +22,7 @@ from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_bi
 from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InArray, InList, InSubquery
-from exdbsql.engine.query.ir.plan import Join, Limit, OutputColumn, walk
+from exdbsql.engine.query.ir.plan import Join, Limit, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, has_effects, volatile_functions
 from exdbsql.engine.query.lazy import Lazy
@@ -121,7 +121,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
     is_query = bound.kind == "select" and not bound.changes
     statement = PreparedStatement(
         kind=bound.kind,
-        columns=tuple(map(_result_column, bound.columns)) if returns_rows else None,
+        columns=_result_columns(bound, context) if returns_rows else None,
         parameters=placeholders,
         listing=partial(_listing, bound, database),
         writes=bool(bound.changes or locked_tables(context) or calls_volatile),
@@ -371,5 +371,8 @@ def _written(bound: BoundStatement, context: StatementContext) -> str | None:
     return (replicated or tables)[0].name if tables else None
 
 
-def _result_column(column: OutputColumn) -> ResultColumn:
-    return ResultColumn(column.name, column.type or TEXT, column.origin)
+def _result_columns(bound: BoundStatement, context: StatementContext) -> tuple[ResultColumn, ...]:
+    collations = context.result_collations
+    return tuple(
+        ResultColumn(c.name, c.type or TEXT, c.origin, collations.get(at)) for at, c in enumerate(bound.columns)
+    )

@@ -46,6 +46,7 @@ class ResultColumn:
     name: str
     type: SqlType
     origin: Origin | None = None
+    collation: str | None = None
 
 
 class FreshPlan(NamedTuple):

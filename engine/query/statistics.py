@@ -59,7 +59,8 @@ from exdbsql.engine.query.questions import (
 from exdbsql.engine.query.rules.access import access_paths
 from exdbsql.engine.query.rules.access.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
+from exdbsql.engine.txn.rebuilds import unique_definitions
+from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.values import date_style
 
 SAMPLE_ROWS: Final = 200
@@ -268,11 +269,9 @@ class DatabaseStatistics:
         dictionary = self.database.dictionary
         inverted = {index.name for index in self.database.tables[name].indexes.values() if index.is_inverted}
         found = [index for index in dictionary.indexes_of(name) if index.is_plain and index.name not in inverted]
-        for key in dictionary.tables[name].uniques:
-            columns = tuple(IndexColumn(c) for c in key.columns)
-            found.append(IndexDef(key.name, name, columns, unique=not key.deferrable))
-        if partitions := self._partitions(name):
-            return [index for index in found if partitions.has_index(index.name)] + partitions.leaf_indexes()
+        table = dictionary.tables[name]
+        for key in (one for one in table.uniques if not table.has_key_rule(one.columns)):
+            found.append(IndexDef(key.name, name, table.key_parts(key), unique=not key.deferrable))
         return found
 
     def computed_indexes(self, name: str) -> list[tuple[IndexDef, BoundIndex]]:
@@ -281,7 +280,7 @@ class DatabaseStatistics:
         found: list[tuple[IndexDef, BoundIndex]] = []
         if not any(isinstance(index, ComputedIndex) for index in store.indexes.values()):
             return found
-        for definition in dictionary.indexes_of(name):
+        for definition in (*unique_definitions(dictionary.tables[name]), *dictionary.indexes_of(name)):
             index = store.indexes.get(definition.name)
             if isinstance(index, ComputedIndex) and self._is_usable(name, index) and not index.is_inverted:
                 found.append((definition, self._bound(name, index, definition)))

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from exdbsql.engine.query.binder.row_types import completed
 from exdbsql.engine.query.binder.scalars.casts import declared_type
+from exdbsql.engine.query.semantics.collation_derivation import stored_collation
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -13,7 +14,6 @@ from exdbsql.schema.syntax.parse import Placeholders, read_whole
 from exdbsql.schema.syntax.reader import Reader
 from exdbsql.schema.syntax.type_names import read_type_name
 from exdbsql.schema.types import pseudo_types
-from exdbsql.schema.types.collations import COLLATION_HINT, is_collation
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import RECORD, SqlType
 
@@ -53,6 +53,5 @@ class DeclaredTypes:
     def is_pseudo(self, declared: SqlType) -> bool:
         return declared != RECORD and pseudo_types.is_pseudo(declared)
 
-    def check_collation(self, name: str) -> None:
-        if not is_collation(name):
-            raise NotSupportedError(f'the collation "{name}" is not supported', hint=COLLATION_HINT)
+    def collation(self, parts: Sequence[str]) -> str:
+        return stored_collation(self._names, tuple(parts[parts[0] == "pg_catalog" :]))

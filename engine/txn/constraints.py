@@ -21,7 +21,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import exclusions
 from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError
-from exdbsql.schema.model.expressions import called_function
+from exdbsql.schema.model.expressions import called_function, referenced_columns
 from exdbsql.schema.model.table import IndexColumn
 from exdbsql.schema.sqlstate import CHECK_VIOLATION, EXCLUSION_VIOLATION, UNIQUE_VIOLATION
 
@@ -42,7 +42,14 @@ def key_text(store: TableStore, key: Key) -> str:
 def index_value_text(index: Index, value: Any) -> str:
     """A value of an index as messages show it: ``(a, b)=(1, 2)``."""
     parts = (value,) if index.width == 1 else value
+    if index.is_computed:  # A sort key does not give back its text.
+        parts = ["..." if _is_sort_key(index, part) else one for part, one in zip(index.definition, parts, strict=True)]
     return f"({', '.join(map(_part_text, index.definition))})=({', '.join(map(_value_text, parts))})"
+
+
+def _is_sort_key(index: Index, part: IndexColumn) -> bool:
+    inputs = referenced_columns(part.expression) if part.expression else ()
+    return part.key_rule is not None or index.store.definition.has_key_rule(inputs)
 
 
 def _part_text(part: IndexColumn) -> str:

@@ -33,7 +33,7 @@ from exdbsql.schema.base.overrides import active_overrides, overriding
 from exdbsql.schema.changes.relabelling import key_relabelling
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import REPLICATED, IndexColumn, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.table import REPLICATED, IndexDef, Table, UniqueKey
 from exdbsql.schema.sqlstate import EXCLUSION_VIOLATION, UNIQUE_VIOLATION
 from exdbsql.schema.types.nested_types import converts_to
 from exdbsql.schema.types.sql_types import SqlType
@@ -188,7 +188,7 @@ def unique_definitions(table: Table) -> list[IndexDef]:
 
 def key_definition(table: Table, key: UniqueKey) -> IndexDef:
     """The index that checks a UNIQUE or PRIMARY KEY constraint."""
-    columns = tuple(map(IndexColumn, key.columns))
+    columns = table.key_parts(key)
     return IndexDef(key.name, table.name, columns, unique=True, nulls_not_distinct=key.nulls_not_distinct)
 
 

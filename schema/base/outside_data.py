@@ -59,6 +59,16 @@ def note_library(name: str) -> None:
     _versions[f"library {name}"] = digest.hexdigest()
 
 
+@cache
+def icu_libraries() -> tuple[str, ...]:
+    """The file names of the system's ICU libraries. They include the major version, which determines sort keys."""
+    from ctypes.util import find_library  # The import is slow, and few programs need it.
+
+    found = tuple(filter(None, map(find_library, ("icui18n", "icucore"))))
+    _versions["icu"] = " ".join([*found, platform.mac_ver()[0]])
+    return found
+
+
 def stamp(with_zones: bool) -> Stamp:
     """Describe the sources of all results so far, or of those that need no time zone."""
     names = tuple([name for name in tuple(_versions) if with_zones or not name.startswith("zone")])
@@ -85,5 +95,7 @@ def _read(names: Iterable[str]) -> None:
                 zone(key)
         elif kind == "library" and key.isidentifier():
             note_library(key)
+        elif kind == "icu":
+            icu_libraries()
         elif kind == _ZONE_NAMES:
             zone_names()

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes import routine_changes, trigger_changes
 from exdbsql.schema.changes.alter_changes import alter_table
+from exdbsql.schema.changes.collation_changes import with_key_rules
 from exdbsql.schema.changes.composite_changes import with_current_types
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.extension_changes import EXTENSION_CHANGES
@@ -32,6 +33,8 @@ from exdbsql.schema.changes.partition_statements import partition_steps, with_fo
 from exdbsql.schema.changes.policy_changes import POLICY_CHANGES
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.routine_followers import with_followers
+from exdbsql.schema.changes.schema_objects import OBJECT_CHANGES
+from exdbsql.schema.changes.statistics_changes import with_current_statistics
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
 from exdbsql.schema.changes.view_options import set_view_options, without_dangling_defaults
 from exdbsql.schema.errors import NotSupportedError
@@ -113,6 +116,8 @@ def _applied(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
         return change_access(dictionary, stmt)[0]
     if type(stmt) in NAMESPACE_CHANGES:
         return NAMESPACE_CHANGES[type(stmt)](dictionary, stmt)
+    if type(stmt) in OBJECT_CHANGES:
+        return OBJECT_CHANGES[type(stmt)](dictionary, stmt)
     if type(stmt) in EXTENSION_CHANGES:
         return EXTENSION_CHANGES[type(stmt)](dictionary, stmt)
     if isinstance(stmt, CreateTableLike):
@@ -129,5 +134,6 @@ def _applied(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     made = without_dangling_defaults(dictionary, made, stmt)
     made = with_owners(dictionary, with_followers(dictionary, with_current_types(dictionary, made, stmt), stmt), stmt)
     made = with_followed_partitions(dictionary, made, stmt)
+    made = with_key_rules(dictionary, with_current_statistics(dictionary, made, stmt))
     require_extensions(dictionary, made)
     return made

@@ -21,6 +21,7 @@ from exdbsql.schema.changes.ownership import members_of, relation_key, require_s
 from exdbsql.schema.changes.routine_drops import without_routines
 from exdbsql.schema.changes.routine_entries import routines_in
 from exdbsql.schema.changes.routine_renames import with_renamed_routines
+from exdbsql.schema.changes.schema_objects import with_moved_objects
 from exdbsql.schema.changes.type_rules import type_missing
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
@@ -81,6 +82,7 @@ def _with_indexes(dictionary: "Dictionary", key: ObjectKey) -> list[str]:
 def _with_schemas_renamed(dictionary: "Dictionary", schemas: dict[str, str], databases: dict[str, str]) -> "Dictionary":
     routines = {one: _in_schema(schemas[schema_of(one.name)], one.name) for one in routines_in(dictionary, schemas)}
     dictionary = with_renamed_routines(dictionary, routines) if routines else dictionary
+    dictionary = with_moved_objects(dictionary, schemas)
     members = members_of(dictionary, schemas)
     relations, types = (
         {name: _in_schema(schemas[schema_of(name)], name) for name in names if schema_of(name) in schemas}

@@ -21,6 +21,7 @@ from exdbsql.schema.changes.policy_entries import with_policy_roles
 from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
 from exdbsql.schema.changes.routine_drops import without_owned_routines
 from exdbsql.schema.changes.routine_entries import routines_in
+from exdbsql.schema.changes.schema_objects import object_key
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import access_actions as actions
@@ -44,6 +45,7 @@ from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     DropExtension,
     DropMaterializedView,
+    DropObject,
     DropSchema,
     DropSequence,
     DropTable,
@@ -51,6 +53,7 @@ from exdbsql.schema.model.ddl_statements import (
     DropView,
 )
 from exdbsql.schema.model.routine_lookup import find_routine, matching
+from exdbsql.schema.model.schema_objects import PARTS
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -132,6 +135,8 @@ class _Changes(RoleChanges):
             raise denied(f'must be member of role "{role}"')
 
     def _find(self, kind: str, name: str) -> ObjectKey:
+        if kind in PARTS:
+            return object_key(self.dictionary, kind, name)
         if kind == "type" and name not in self.dictionary.types:
             raise ProgrammingError(f'type "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
         if kind == "language":
@@ -297,6 +302,9 @@ class _Changes(RoleChanges):
             if names := tuple(key.name for key in owned if key.kind == kind):
                 # Dropping a type's columns rewrites rows, which only DROP TYPE itself does.
                 self.dictionary = self.dictionary.with_ddl(drop(names, True, action.cascade and kind != "type"))
+        for kind in PARTS:
+            names = tuple(key.name for key in owned if key.kind == kind)
+            self.dictionary = self.dictionary.with_ddl(DropObject(kind, names, True))
         extensions = tuple(key.name for key in owned if key.kind == "extension")
         self.dictionary = self.dictionary.with_ddl(DropExtension(extensions, True, False))
         schemas = tuple(key.name for key in owned if key.kind == "schema" and bare_name(key.name) != PUBLIC_SCHEMA)

@@ -23,6 +23,7 @@ from exdbsql.schema.model import access_actions as actions
 from exdbsql.schema.model.access import ATTRIBUTES, access_from_wire
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.routines import RoutineName
+from exdbsql.schema.model.schema_objects import PARTS
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.values.session_zone import in_utc
@@ -30,7 +31,7 @@ from exdbsql.schema.values.session_zone import in_utc
 LOOKAHEAD: Final = 10
 """The number of tokens that `is_access_statement` needs."""
 
-_OWNED_KINDS: Final = ("table", "view", "sequence", "index", "type", "domain", "schema", "database")
+_OWNED_KINDS: Final = ("table", "view", "sequence", "index", "type", "domain", "schema", "database", *PARTS)
 _OTHER_KINDS: Final = (
     *("domain", "foreign", "function", "language", "large", "parameter", "procedure", "routine", "tablespace", "type"),
 )
@@ -313,6 +314,8 @@ class AccessParser:
         return kind, ()
 
     def _name(self, kind: str) -> str:
+        if kind in PARTS:
+            return self._reader.entry_name(PARTS[kind])
         if kind == "database":
             return self._reader.name("a database name")
         return self._reader.schema_name() if kind == "schema" else read_relation_name(self._reader)

@@ -194,7 +194,7 @@ def _read_identity_action(reader: TokenReader, name: str) -> AlterAction:
 
 def _read_set_type(reader: TokenReader, table: str, name: str) -> SetType:
     sql_type, domain = base_and_domain(read_declared_type(reader))
-    collation = read_collation(reader, sql_type)
+    collation = domain.collation if domain and not reader.next_is("collate") else read_collation(reader, sql_type)
     if not reader.accept("using"):
         return SetType(name, sql_type, domain=domain, collation=collation)
     start, end = skip_to_next_action(reader)

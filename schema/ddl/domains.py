@@ -10,7 +10,7 @@ from exdbsql.schema.changes.type_rules import require_domain, type_missing
 from exdbsql.schema.ddl.constraints import skip_expression, within
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
-from exdbsql.schema.ddl.storage import accept_collation
+from exdbsql.schema.ddl.storage import read_collation
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterDomain, AlterType, CreateDomain, RenameType
 from exdbsql.schema.model.domains import VALUE
@@ -20,6 +20,7 @@ from exdbsql.schema.model.expressions import (
     referenced_types,
 )
 from exdbsql.schema.model.references import referenced_relations
+from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.token_reader import TokenReader
@@ -31,11 +32,17 @@ def read_create_domain(reader: TokenReader) -> CreateDomain:
     name = read_relation_name(reader)
     reader.accept("as")
     base, parent = base_and_domain(read_declared_type(reader))
-    domain = Domain(name, base=base, parent=parent, default=parent.default if parent else None)
+    domain = Domain(name, base=base, parent=parent)
+    if parent is not None:
+        domain = replace(domain, default=parent.default, collation=parent.collation)
     while reader.peek() is not None:
         if reader.accept("default"):
             domain = _with_default(reader, domain)
-        elif not accept_collation(reader):
+        elif reader.next_is("collate"):
+            collation = read_collation(reader, base)
+            is_inert = collation in CODE_POINT_COLLATIONS and domain.collation is None
+            domain = domain if is_inert else replace(domain, collation=collation)
+        else:
             domain = _with_constraint(reader, domain)
     return CreateDomain(domain)
 

@@ -7,12 +7,13 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read_table_name
-from exdbsql.schema.ddl.storage import accept_tablespace, read_collation, read_parameters, read_qualified_name
+from exdbsql.schema.ddl.storage import accept_tablespace, read_collation_name, read_parameters, read_qualified_name
 from exdbsql.schema.model.ddl_statements import CreateIndex
 from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.printer import options_sql
 from exdbsql.schema.model.table import BUILT_IN_METHODS, IndexColumn, IndexDef
 from exdbsql.schema.model.table_rules import require_key_column
+from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.token_reader import TokenReader
 
 
@@ -60,10 +61,15 @@ def read_index_column(reader: TokenReader, table: str, before: list[IndexColumn]
         with reader.at(token):
             # Whether the column exists is for the dictionary to say; that it comes once is seen here.
             require_key_column(name, (name,), [column.name for column in before])
-    read_collation(reader)
+    collation = read_collation_name(reader) if reader.accept("collate") else None
     operator_class, class_sql = _read_operator_class(reader)
     descending, nulls_swapped = _read_direction(reader)
-    return IndexColumn(name, descending, expression, nulls_swapped, operator_class, class_sql)
+    part = IndexColumn(name, descending, expression, nulls_swapped, operator_class, class_sql)
+    return (
+        replace(part, inert_collation=collation)
+        if is_collation(collation or "")
+        else replace(part, collation=collation)
+    )
 
 
 def read_key_expression(reader: TokenReader, table: str, place: str) -> str | None:

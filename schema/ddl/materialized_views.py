@@ -9,7 +9,7 @@ from dataclasses import replace
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
-from exdbsql.schema.ddl.storage import accept_view_parameters
+from exdbsql.schema.ddl.storage import accept_view_parameters, read_collation
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import StorageSetting
 from exdbsql.schema.model.queries import canonical_query
@@ -65,7 +65,7 @@ def _read_create(reader: TokenReader) -> ddl.CreateMaterializedView:
     while not columns or reader.accept_symbol(","):
         column = reader.name("a column")
         require_new_column(column, list(columns))
-        columns[column] = Column(column, read_type(reader))
+        columns[column] = Column(column, read_type(reader), collation=read_collation(reader))
     reader.expect_symbol(")")
     storage = accept_view_parameters(reader)
     table = Table(0, name, TableKind.REPLICATED, tuple(columns.values()), query=read_query(reader), is_populated=False)

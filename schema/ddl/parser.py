@@ -27,6 +27,7 @@ from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_namespace_statement
 from exdbsql.schema.ddl.policies import read_policy_statement
 from exdbsql.schema.ddl.routines import read_routine_statement
+from exdbsql.schema.ddl.schema_objects import read_object_statement
 from exdbsql.schema.ddl.script_types import ScriptTypes
 from exdbsql.schema.ddl.sequences import read_sequence_name, read_sequence_options
 from exdbsql.schema.ddl.storage import (
@@ -114,7 +115,7 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
         raise _not_ddl(reader)
     if found := read_routine_statement(reader) or read_trigger_statement(reader) or read_namespace_statement(reader):
         return found
-    if found := read_policy_statement(reader) or read_extension_statement(reader):
+    if found := read_policy_statement(reader) or read_object_statement(reader) or read_extension_statement(reader):
         return found
     if (found := read_materialized_view_statement(reader)) is not None:
         return with_member_names(found)

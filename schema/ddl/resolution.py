@@ -14,6 +14,7 @@ from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.operator_resolution import operator_edits
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
+from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.references import (
     implied_casts,
@@ -56,6 +57,8 @@ def resolved_ddl(text: str, names: Names) -> tuple[str, DdlStatement | None]:
             reader.resolve(reference.shifted(start))
         for call in calls_in(text[start:end]):
             reader.resolve_call(call, start)
+        for parts, first, last in collate_clauses(text[start:end]):
+            reader.resolve_entry("collations", parts, start + first, start + last)
     if names.has_operators:
         reader.replacements |= operator_edits(text, reader.slices, reader.replacements, names)
     return replaced(text, reader.replacements), None if reader.replacements else statement

@@ -38,7 +38,7 @@ _CODE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator
 _KINDS: Final = (
     *("table", "view", "sequence", "index", "type", "domain", "schema", "database", "column", "constraint"),
     *_CODE_KINDS,
-    "extension",
+    *("extension", "collation", "statistics"),
 )
 
 
@@ -52,7 +52,12 @@ class ResolvingReader(TokenReader):
         self.kind = next((word for word in words if word in _KINDS), "")
         self._names_types = self.kind in ("type", "domain") and not tokens[0].is_word("grant", "revoke")
         self._is_lenient = "exists" in words
-        self._creates = tokens[0].is_word("create") and self.kind not in ("index", "constraint", *_CODE_KINDS)
+        self._creates = tokens[0].is_word("create") and self.kind not in (
+            "index",
+            "constraint",
+            "statistics",
+            *_CODE_KINDS,
+        )
         self._is_temporary = bool(self.kind) and not {"temp", "temporary"}.isdisjoint(words[: words.index(self.kind)])
         self._drops = tokens[0].is_word("drop")
         self._created: dict[tuple[str, ...], str] = {}
@@ -131,6 +136,19 @@ class ResolvingReader(TokenReader):
         is_known = len(parts) != 2 or parts[0] == TEMPORARY_SCHEMA or self._names.has_schema(parts[0])
         if not (is_known or self._is_lenient):
             raise missing_schema(parts[0])
+
+    def entry_name(self, part: str, *, new: bool = False) -> str:
+        start = self.offset
+        return self.resolve_entry(part, self.dotted_name("a name"), start, self.previous_end(), new=new)
+
+    def resolve_entry(self, part: str, parts: tuple[str, ...], start: int, end: int, *, new: bool = False) -> str:
+        """Like `entry_name`, for a name between two offsets."""
+        with self.at(start):
+            self._require_schema(parts)
+            stored = self._names.new(parts) if new else self._names.entry(part, parts)
+        if (stored,) != parts:
+            self.replacements[start, end] = f" {quote_name(stored)} "
+        return stored
 
     def type_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
         """The stored name of a type, or of a relation that stands for its row type."""

@@ -12,7 +12,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.conflict_policy import NO_POLICY, not_distributed, parse_policy
 from exdbsql.schema.model.ddl_actions import StorageSetting
 from exdbsql.schema.model.table import StorageOption
-from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS, COLLATION_HINT, is_collation
+from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -110,15 +110,13 @@ def accept_column_storage(reader: TokenReader, *prefix: str) -> bool:
     return False
 
 
-def accept_collation(reader: TokenReader) -> bool:
-    """Consume an optional COLLATE clause. A collation that would change the sort order is refused."""
-    token = reader.peek()
-    if not reader.accept("collate"):
-        return False
-    name = read_qualified_name(reader, "a collation")
-    if name not in CODE_POINT_COLLATIONS:
-        raise reader.not_supported(f'COLLATE "{name}"', at=token, hint='Text sorts by code point, as with COLLATE "C".')
-    return True
+def read_collation_name(reader: TokenReader) -> str:
+    """Consume the name of a collation. Return the stored name of a user-defined one, which need not exist."""
+    token, dot, last = map(reader.peek, range(3))
+    name = last if dot is not None and dot.is_symbol(".") else token
+    if token is not None and name is not None and (token.value == "pg_catalog" or is_collation(name.value)):
+        return read_qualified_name(reader, "a collation")
+    return reader.entry_name("collations")
 
 
 def read_collation(reader: TokenReader, sql_type: SqlType | None = None) -> str | None:
@@ -126,9 +124,7 @@ def read_collation(reader: TokenReader, sql_type: SqlType | None = None) -> str 
     token = reader.peek()
     if not reader.accept("collate"):
         return None
-    name = read_qualified_name(reader, "a collation")
-    if not is_collation(name):
-        raise reader.not_supported(f'COLLATE "{name}"', at=token, hint=COLLATION_HINT)
+    name = read_collation_name(reader)
     if sql_type is not None and not (sql_type.element or sql_type).is_text:
         with reader.at(token):
             message = f"collations are not supported by type {sql_type}"

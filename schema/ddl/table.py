@@ -263,7 +263,7 @@ def read_column(reader: TokenReader, draft: TableDraft) -> None:
     with reader.at(token):
         require_new_column(name, [column.name for column in draft.columns])
     base, domain = base_and_domain(_read_column_type(reader, draft, name))
-    draft.columns.append(Column(name, base, domain=domain))
+    draft.columns.append(Column(name, base, domain=domain, collation=domain.collation if domain else None))
     seen: set[str] = set()
     if draft.sequences and draft.sequences[-1][0] == name:  # serial
         draft.columns[-1] = replace(draft.columns[-1], not_null=True)

@@ -110,7 +110,7 @@ def _read_attribute(reader: TokenReader, name: str) -> Attribute:
             message = f'column "{name}" has pseudo-type {declared}'
             raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
     made, token = attribute(name, declared), reader.peek()
-    collation = read_collation(reader, made.type)
+    collation = read_collation(reader, made.type) or (made.domain.collation if made.domain else None)
     if collation not in (None, *CODE_POINT_COLLATIONS):
         raise reader.not_supported(f'COLLATE "{collation}" in a composite type', at=token)
     return made._replace(collation=collation)

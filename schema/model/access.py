@@ -37,7 +37,7 @@ PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
     "sequence": ("SELECT", "UPDATE", "USAGE"),
     "type": ("USAGE",),
     "language": ("USAGE",),
-    "extension": (),
+    **dict.fromkeys(("extension", "collation", "statistics"), ()),
     "schema": ("USAGE", "CREATE"),
     "database": ("CREATE", "TEMPORARY", "CONNECT"),
     **dict.fromkeys(ROUTINE_KINDS, ("EXECUTE",)),

@@ -15,6 +15,7 @@ from exdbsql.schema.model.ddl_actions import AlterAction
 from exdbsql.schema.model.partitions import Bound
 from exdbsql.schema.model.policies import Command, PolicyClauses
 from exdbsql.schema.model.routines import Routine, RoutineName
+from exdbsql.schema.model.schema_objects import SchemaObject
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, View
 from exdbsql.schema.model.triggers import Trigger
@@ -531,6 +532,35 @@ class CommentOnPolicy(Statement):
 
 
 @dataclass(frozen=True, slots=True)
+class CreateObject(Statement):
+    """``CREATE COLLATION`` or ``CREATE STATISTICS``. `kind` is the second word, in lower case."""
+
+    kind: str
+    definition: SchemaObject
+    if_not_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class AlterObject(Statement):
+    """ALTER or COMMENT for the objects of `CreateObject`. `fields` are the new values in the definition."""
+
+    kind: str
+    name: str
+    fields: Mapping[str, Any]
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DropObject(Statement):
+    """DROP for the objects of `CreateObject`."""
+
+    kind: str
+    names: tuple[str, ...]
+    if_exists: bool = False
+    cascade: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class CreateTrigger(Statement):
     """``CREATE TRIGGER``."""
 
@@ -573,6 +603,7 @@ class CommentOnTrigger(Statement):
 RoutineStatement: TypeAlias = CreateRoutine | AlterRoutine | DropRoutine | CommentOnRoutine
 PolicyStatement: TypeAlias = CreatePolicy | AlterPolicy | DropPolicy | CommentOnPolicy
 TriggerStatement: TypeAlias = CreateTrigger | AlterTrigger | DropTrigger | CommentOnTrigger
+ObjectStatement: TypeAlias = CreateObject | AlterObject | DropObject
 ExtensionStatement: TypeAlias = CreateExtension | AlterExtension | DropExtension | CommentOnExtension
 Drop: TypeAlias = DropTable | DropIndex | DropSequence | DropView
 NamespaceStatement: TypeAlias = (
@@ -601,6 +632,7 @@ DdlStatement: TypeAlias = (
     | NoEffect
     | AccessChange
     | NamespaceStatement
+    | ObjectStatement
     | ExtensionStatement
     | PolicyStatement
     | RoutineStatement
@@ -625,4 +657,7 @@ def command_tag(stmt: DdlStatement) -> str:
     if isinstance(stmt, DropRoutine):
         return f"DROP {stmt.names[0].kind.upper()}"
     words = " ".join(re.findall("[A-Z][a-z]+", type(stmt).__name__)).upper()
+    if isinstance(stmt, ObjectStatement):
+        is_comment = isinstance(stmt, AlterObject) and "comment" in stmt.fields
+        return "COMMENT" if is_comment else words.replace("OBJECT", stmt.kind.upper())
     return "COMMENT" if words.startswith("COMMENT") else words

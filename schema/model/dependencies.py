@@ -36,6 +36,7 @@ from exdbsql.schema.base.stored_names import (
     stored_schema,
 )
 from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant
+from exdbsql.schema.model.collate_clauses import collate_clauses, declared_collations
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.extensions import mentioned_extensions, providers
 from exdbsql.schema.model.lookups import Term
@@ -46,6 +47,7 @@ from exdbsql.schema.model.references import Reference, code_references, referenc
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.model.schema_objects import PARTS
 from exdbsql.schema.model.stored_calls import calls_in
 from exdbsql.schema.model.stored_texts import CODE_PARTS, texts_of
 from exdbsql.schema.model.table import Column, CommentKey, Table
@@ -77,6 +79,7 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         yield "schema", schema_of(key)
     yield from (("oid", derived_oid("class", name)) for name in relations_of(part, key, value))
     yield from (_extension_term(key, one.extension) for one in declared_members(part, value))
+    yield from (("collations", name) for name in declared_collations(part, value))
     match part:
         case "extensions":
             yield from (("schema", value.schema), ("database", split_name(key)[0]))
@@ -105,6 +108,9 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
             yield from (("routine", trigger.function) for trigger in value)
         case "objects" if key.kind in ROUTINE_KINDS:
             yield "routine", key.stored_name
+            yield from _role_terms(value.owner, value.grants)
+        case "objects" if key.kind in PARTS:
+            yield PARTS[key.kind], key.name
             yield from _role_terms(value.owner, value.grants)
         case "objects" if key.kind == "language":
             yield "database", split_name(key.name)[0]
@@ -215,6 +221,7 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
     for stored in texts_of(part, value):
         database = split_name(key)[0]
         yield from (("routine", call.stored(database)) for call in calls_in(stored.text))
+        yield from (("collations", parts[-1]) for parts, _, _ in collate_clauses(stored.text))
         yield from (_extension_term(key, name) for name in mentioned_extensions(stored.text))
         yield from [("indexed calls", "")] * (part == "indexes" and bool(calls_in(stored.text)))
         for reference in code_references(stored.text) if part in CODE_PARTS else ():

@@ -38,6 +38,7 @@ from exdbsql.schema.model.policies import RowSecurity
 from exdbsql.schema.model.relation_names import RelationNames
 from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.schema_objects import Collation, ExtendedStatistics
 from exdbsql.schema.model.script import dictionary_sql
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import (
@@ -50,6 +51,7 @@ from exdbsql.schema.model.table import (
 )
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.model.wire import (
+    index_for_released_clients,
     index_from_wire,
     index_to_wire,
     is_text_for_released_clients,
@@ -90,6 +92,7 @@ class Dictionary:
         triggers: by table or view, in the order of their names.
         extensions: the installed ones of all databases, by name.
         oids: the seeds of the objects whose OIDs do not derive from their names.
+        collations, statistics: the user-defined collations and the statistics objects, by name.
         policies: the row-level security of each table that has any (:mod:`exdbsql.schema.model.optional_parts`).
         layouts: the permanent IDs of columns and labels. Only a commit updates them; `with_ddl` does not.
         column_ids: see `column_ids_of`. Only a commit updates them. They are neither stored nor sent.
@@ -114,6 +117,8 @@ class Dictionary:
     triggers: PersistentMap[str, tuple[Trigger, ...]] = field(default_factory=PersistentMap)
     extensions: PersistentMap[str, Extension] = field(default_factory=PersistentMap)
     oids: PersistentMap[SeedKey, str] = field(default_factory=PersistentMap, kw_only=True)
+    collations: PersistentMap[str, Collation] = field(default_factory=PersistentMap, kw_only=True)
+    statistics: PersistentMap[str, ExtendedStatistics] = field(default_factory=PersistentMap, kw_only=True)
     policies: PersistentMap[str, RowSecurity] = field(default_factory=PersistentMap, kw_only=True)
     layouts: Layouts = field(default=NO_LAYOUTS, compare=False, repr=False)
     column_ids: PersistentMap[int, Mapping[str, object]] = field(
@@ -381,7 +386,7 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
     if for_client:
         indexes = [index.with_padding(is_ignored=False) for index in indexes]
     # Nor can they read the method of an index or an EXCLUDE constraint.
-    simple = [replace(index.as_btree(), exclusion=None) for index in indexes] if for_client else indexes
+    simple = list(map(index_for_released_clients, indexes)) if for_client else indexes
     # Nor can they read the types that they get as text.
     types = [made for _, made in sorted(dictionary.types.items())]
     tables = [table for _, table in sorted(dictionary.tables.updated(unenforced).items())]

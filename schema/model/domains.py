@@ -10,8 +10,12 @@ from typing import Final
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.model.expressions import with_renamed_column
 from exdbsql.schema.model.table import Check, Column, Table, TableKind
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.parse import parse_expression
+from exdbsql.schema.syntax.tree import find_all
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.nested_types import has_field_domains
 from exdbsql.schema.types.type_names import stored_type_sql
@@ -31,7 +35,7 @@ _over_column: Final = text_cache(1024)(with_renamed_column)
 
 def expanded(table: Table) -> Table:
     """An equivalent table without domains. A column's own default takes precedence."""
-    inherited = tuple(check for one in table.columns if one.domain for check in _checks(one.domain, one.name))
+    inherited = tuple(check for one in table.columns if one.domain for check in _checks(one.domain, one))
     of_fields = (
         Check(FIELD_CHECK, f"{FIELD_CHECK}({quote_name(c.name)})") for c in table.columns if has_field_domains(c.type)
     )
@@ -41,14 +45,23 @@ def expanded(table: Table) -> Table:
     return table if is_same else replace(table, columns=columns, checks=inherited + table.checks)
 
 
-def _checks(domain: Domain, column: str) -> Iterator[Check]:
+def _checks(domain: Domain, column: Column) -> Iterator[Check]:
     for one in domain.chain:
         if isinstance(element := one.element, Domain):
             if element.forbids_null:
-                yield Check(ELEMENT_CHECK, f"{ELEMENT_CHECK}({quote_name(column)})")
+                yield Check(ELEMENT_CHECK, f"{ELEMENT_CHECK}({quote_name(column.name)})")
             for check in _checks(element, column):
-                yield replace(check, expression=f"{ELEMENT_CHECK}({quote_name(column)}, {check.expression})")
-        yield from (Check(name, _over_column(text, VALUE, column), is_valid) for name, text, is_valid in one.checks)
+                yield replace(check, expression=f"{ELEMENT_CHECK}({quote_name(column.name)}, {check.expression})")
+        yield from (Check(name, _condition(text, column), is_valid) for name, text, is_valid in one.checks)
+
+
+def _condition(text: str, column: Column) -> str:
+    """A constraint of a domain over a column. As in PostgreSQL, VALUE has neither's nondeterministic collation."""
+    if column.key_rule is None:
+        return _over_column(text, VALUE, column.name)
+    for start in sorted((one.start for one in find_all(parse_expression(text), nodes.ColumnRef)), reverse=True):
+        text = f'{text[:start]}({quote_name(column.name)} COLLATE "default"){text[next(scan(text, start)).end :]}'
+    return text
 
 
 def expanded_column(column: Column) -> Column:

@@ -37,7 +37,9 @@ class DumpScript:
         self.names = Names(dictionary, SearchPath(database, (PUBLIC_SCHEMA,)))
         self._database = database
         parts = ("tables", "indexes", "types", "sequences", "views", "routines", "triggers", "policies")
-        own: dict[str, Any] = {part: self._own(getattr(dictionary, part)) for part in parts}
+        own: dict[str, Any] = {
+            part: self._own(getattr(dictionary, part)) for part in (*parts, "collations", "statistics")
+        }
         self._dictionary = Dictionary(**own, schemas=frozenset(), databases=PersistentMap())
         stored = {name: _loadable(table) for name, table in own["tables"].items() if table.query is None}
         self.tables, _ = tables_in_order(stored)

@@ -10,8 +10,10 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.model.access import ObjectKey, schema_key
 from exdbsql.schema.model.oids import SeedKey, seed_term
+from exdbsql.schema.model.ddl_statements import DropObject
 from exdbsql.schema.model.policies import row_security_from_wire, row_security_terms
 from exdbsql.schema.model.routine_wire import definitions_to_wire
+from exdbsql.schema.model.schema_objects import Collation, object_terms, statistics_from_wire
 
 NewName = Callable[[str, str], str]
 """Maps a stored name and its kind (relation, type, schema or database) to the name after a move."""
@@ -49,6 +51,24 @@ class OptionalPart(NamedTuple):
 OPTIONAL_PARTS: Final[dict[str, OptionalPart]] = {
     "oids": OptionalPart(
         "the OID of", str, str, lambda key, seed: [seed_term(key, seed)], SeedKey, is_definition=False
+    ),
+    "collations": OptionalPart(
+        "collation",
+        definitions_to_wire,
+        Collation._make,
+        object_terms,
+        guards=lambda name: (schema_key(name), ObjectKey("collation", name)),
+        drop=lambda name, _: DropObject("collation", (name,), cascade=True),
+        is_borrowed=True,
+    ),
+    "statistics": OptionalPart(
+        "statistics object",
+        definitions_to_wire,
+        statistics_from_wire,
+        object_terms,
+        guards=lambda name: (schema_key(name), ObjectKey("statistics", name)),
+        moved=lambda name, one, new_name: (name, one._replace(table=new_name(one.table, "relation"))),
+        drop=lambda name, _: DropObject("statistics", (name,)),
     ),
     "policies": OptionalPart(
         "the row-level security of table",

@@ -246,7 +246,7 @@ def _rights(dictionary: Dictionary, role: str, key: ObjectKey) -> frozenset[str]
 def _exists(dictionary: Dictionary, key: ObjectKey) -> bool:
     if key.kind in ROUTINE_KINDS:
         return any(routine.key == key for routine in dictionary.routines.get(key.stored_name, ()))
-    return value_of(dictionary, f"{key.kind}s", key.name) is not None
+    return value_of(dictionary, f"{key.kind.removesuffix('s')}s", key.name) is not None
 
 
 def _digest(data: Any) -> bytes:

@@ -246,6 +246,7 @@ def _index_column_sql(column: IndexColumn) -> str:
     else:
         part = column.expression if called_function(column.expression) else f"({column.expression})"
     nulls = "" if not column.nulls_swapped else " NULLS LAST" if column.descending else " NULLS FIRST"
+    part += f" COLLATE {quote_name(column.collation)}" if column.collation else ""
     part += f" {column.class_sql}" if column.class_sql else ""
     return part + (" DESC" if column.descending else "") + nulls
 

@@ -8,6 +8,7 @@ from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, bare_name, split_name
 from exdbsql.schema.base.tokens import Token, TokenKind, scan
+from exdbsql.schema.model.collate_clauses import with_clauses
 from exdbsql.schema.model.extensions import providers, with_shown_members
 from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.search_path import STORED_PATH, Names, shown_operator, split_identifiers
@@ -191,7 +192,7 @@ def shown_text(text: str, names: Names) -> str:
         exists = (reference.kind == "type" and stored in known.types) or names.is_relation(stored)
         return names.shown(stored) if exists else None
 
-    text = _with_qualified_members(text, stored_names, names.path.database)
+    text = _with_qualified_members(with_clauses(text, names.shown_collation), stored_names, names.path.database)
     text = replaced(
         text, {(one.start, one.end): one.spelled(new) for one in references_in(text) if (new := shown(one))}
     )

@@ -26,6 +26,7 @@ from exdbsql.schema.model.printer import (
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.routine_script import Item, triggers_sql, with_routines_sql
 from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.model.schema_objects import object_sql
 from exdbsql.schema.model.table import ForeignKey, Table, View
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import user_types
@@ -61,7 +62,8 @@ def dictionary_sql(dictionary: "Dictionary", *, with_triggers: bool = True) -> l
             items.append(Item(sql, "tables", view.name))
         else:
             items.append(Item(f"{create_view_sql(view)};", "views", view.name))
-    script = _namespaces_sql(dictionary) + with_routines_sql(dictionary, items)
+    script = _namespaces_sql(dictionary) + list(map(object_sql, sorted(dictionary.collations.values())))
+    script += with_routines_sql(dictionary, items) + list(map(object_sql, sorted(dictionary.statistics.values())))
     script += [sql for table in deepest_first(dictionary, ordered) for sql in attachment_sql(table)]
     script += triggers_sql(dictionary) if with_triggers else ()
     comments = sorted(dictionary.comments.items(), key=lambda item: (item[0].kind, item[0].name, item[0].part))

@@ -212,6 +212,15 @@ class Names:
         """Like `relation`, for a user-defined type."""
         return self._resolve(parts, self.dictionary.types.__contains__)
 
+    def entry(self, part: str, parts: Sequence[str]) -> str:
+        """Like `relation`, for an entry of another part of the dictionary, such as a collation."""
+        return self._resolve(parts, getattr(self.dictionary, part).__contains__)
+
+    def shown_collation(self, stored: str) -> str:
+        """Like `shown`, for a built-in or user-defined collation."""
+        is_hidden = stored in self.dictionary.collations and self.entry("collations", (bare_name(stored),)) != stored
+        return self.qualified(stored) if is_hidden else quote_name(bare_name(stored))
+
     def loosely(self, name: str, parts: Sequence[str]) -> str:
         """The relation whose own name is `name`, which may contain dots, or else the one that `parts` name."""
         whole = self.relation((name,))
@@ -345,6 +354,8 @@ class Names:
             if found[1] is not None:
                 return quote_text(self.shown(found[1].replace("''", "'").replace('""', '"')))
             stored = found[2].replace('""', '"')
+            if text.endswith(("COLLATE ", "COLLATION ", "STATISTICS "), 0, found.start()):
+                return self.qualified(stored)
             is_routine = text.startswith("(", found.end()) and not self.is_relation(stored)
             if stored in known.routines and (is_routine or text.endswith(("FUNC = ", "FUNCTION = "), 0, found.start())):
                 return self.shown_routine(stored, qualified=True)

@@ -4,11 +4,13 @@ Expressions are canonical SQL text, which the query layer parses. In a parsed st
 index may be empty. The dictionary then chooses a name as PostgreSQL does.
 """
 
+from collections.abc import Container
 from collections.abc import Sequence as Names
 from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Final, Literal
 
+from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.partitions import PartitionKey, PartitionOf
 from exdbsql.schema.types.domain_types import Domain
@@ -54,6 +56,7 @@ class Column:
         identity: for an identity column, how its sequence is used; the sequence says that the column owns it.
         domain: the declared domain, whose base type is `type`.
         collation: None for the default collation.
+        key_rule: the rule of `collation` if that is nondeterministic. The dictionary sets it.
     """
 
     name: str
@@ -64,6 +67,7 @@ class Column:
     identity: Identity | None = None
     domain: Domain | None = None
     collation: str | None = None
+    key_rule: str | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,6 +153,9 @@ class IndexColumn:
         operator_class: the declared name, or None. A btree index keeps only the `PATTERN_CLASSES`, for the catalogs.
         class_sql: the class and its parameters as DDL; "" in a btree index.
         ignores_padding: a bpchar value loses its trailing spaces in the key. Stored indexes may lack this flag.
+        collation: the name after COLLATE, unless it is `inert_collation`.
+        inert_collation: a built-in collation that changes no key. Only the catalogs show it.
+        key_rule: as in `Column`. The key is then the sort key of the value.
     """
 
     name: str
@@ -158,6 +165,16 @@ class IndexColumn:
     operator_class: str | None = field(default=None, compare=False)
     class_sql: str = ""
     ignores_padding: bool = False
+    collation: str | None = field(default=None, kw_only=True)
+    inert_collation: str | None = field(default=None, kw_only=True, compare=False)
+    key_rule: str | None = field(default=None, kw_only=True)
+
+    @property
+    def collated_expression(self) -> str:
+        """The expression with its COLLATE clause, or "" for a column."""
+        if self.expression and self.collation:
+            return f"({self.expression}) COLLATE {quote_name(self.collation)}"
+        return self.expression or ""
 
 
 PATTERN_CLASSES: Final = ("text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops")
@@ -212,6 +229,10 @@ class IndexDef:
         )
         return replace(self, columns=tuple(columns))
 
+    def without_inert_collations(self) -> "IndexDef":
+        """The same index in the form that every feature level can store."""
+        return replace(self, columns=tuple(replace(one, inert_collation=None) for one in self.columns))
+
     def as_btree(self) -> "IndexDef":
         """The same index without its method, operator classes and options."""
         columns = tuple(
@@ -225,7 +246,11 @@ class IndexDef:
     @property
     def is_plain(self) -> bool:
         """Whether the index is not a partial index, an expression index or an EXCLUDE constraint."""
-        return not self.exclusion and self.where is None and all(column.expression is None for column in self.columns)
+        return (
+            not self.exclusion
+            and self.where is None
+            and not any(one.expression or one.key_rule for one in self.columns)
+        )
 
     @property
     def column_names(self) -> tuple[str, ...]:
@@ -238,7 +263,7 @@ class Table:
     """A table. `id` is 0 until the dictionary assigns an ID. IDs are never reused.
 
     Attributes:
-        primary_key: the key that identifies rows. A deferrable one is among `uniques` instead.
+        primary_key: the key that identifies rows. One that is deferrable or has a `key_rule` is among `uniques` instead.
         on_commit: of a temporary table, which belongs to one session and has the kind LOCAL; None for all others.
         query: the canonical query of a materialized view; None for an ordinary table.
         is_populated: False for a materialized view that was created or refreshed WITH NO DATA.
@@ -305,6 +330,14 @@ class Table:
     def has_column(self, name: str) -> bool:
         """Whether there is a column of that name."""
         return any(column.name == name for column in self.columns)
+
+    def has_key_rule(self, names: Container[str]) -> bool:
+        """Whether one of these columns has a nondeterministic collation."""
+        return any(column.key_rule and column.name in names for column in self.columns)
+
+    def key_parts(self, key: UniqueKey) -> tuple[IndexColumn, ...]:
+        """The parts of the index that checks a key."""
+        return tuple(IndexColumn(name, key_rule=self.column(name).key_rule) for name in key.columns)
 
     def column_positions(self, names: Names[str]) -> tuple[int, ...]:
         """Positions of several columns; KeyError where one is missing."""

@@ -29,7 +29,7 @@ from exdbsql.schema.model.table import (
     UniqueKey,
 )
 from exdbsql.schema.syntax import nodes
-from exdbsql.schema.types.collations import is_icu
+from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.sql_types import JSON, SqlType
 
 MAX_COLUMNS: Final = 1600
@@ -109,7 +109,7 @@ def _check_policy(table: Table) -> None:
     if not column.type.has_order:
         message = f'on_conflict cannot compare column "{name}": the type {column.type} has no order'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_FUNCTION)
-    if is_icu(column.collation):
+    if column.collation not in (None, *CODE_POINT_COLLATIONS):
         message = f'on_conflict cannot compare column "{name}", which has an ICU collation'
         raise NotSupportedError(message, detail="Its order can differ between the nodes.")
 

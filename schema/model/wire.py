@@ -96,6 +96,13 @@ def table_for_released_clients(table: Table) -> Table:
     return replace(table, columns=columns, storage="auto", on_conflict=NO_POLICY, partition_key=None, partition_of=None)
 
 
+def index_for_released_clients(index: IndexDef) -> IndexDef:
+    """The index without its method, its collations and its EXCLUDE operators."""
+    simple = index.as_btree().without_inert_collations()
+    columns = tuple(replace(one, collation=None, key_rule=None) for one in simple.columns)
+    return replace(simple, columns=columns, exclusion=None)
+
+
 def _has_structure(t: SqlType) -> bool:
     return (t.element or t).is_composite
 
@@ -148,7 +155,7 @@ def index_to_wire(index: IndexDef) -> list[Any]:
             c.descending,
             c.expression,
             c.nulls_swapped,
-            *filter(None, [c.operator_class, c.class_sql, c.ignores_padding]),
+            *filter(None, [c.operator_class, c.class_sql, c.ignores_padding, _collation_fields(c)]),
         ]
         for c in index.columns
     ]
@@ -158,6 +165,10 @@ def index_to_wire(index: IndexDef) -> list[Any]:
     if one := index.exclusion:
         rest += [list(one.operators), one.deferrable, one.initially_deferred]
     return [index.name, index.table, columns, index.unique, index.where, *rest]
+
+
+def _collation_fields(part: IndexColumn) -> dict[str, str]:
+    return {name: value for name in ("collation", "inert_collation", "key_rule") if (value := getattr(part, name))}
 
 
 def index_from_wire(packed: Any) -> IndexDef:
@@ -182,10 +193,18 @@ def index_from_wire(packed: Any) -> IndexDef:
 
 def _index_column_from_wire(packed: Any) -> IndexColumn:
     column, descending, text, swapped, *rest = packed
+    collation = rest.pop() if rest and isinstance(rest[-1], dict) else {}
     classes = (_text(one) for one in rest if one is not True)
     operator_class, class_sql = next(classes, None), next(classes, "")
     return IndexColumn(
-        _text(column), bool(descending), _or_none(text), bool(swapped), operator_class, class_sql, True in rest
+        _text(column),
+        bool(descending),
+        _or_none(text),
+        bool(swapped),
+        operator_class,
+        class_sql,
+        True in rest,
+        **collation,
     )
 
 
@@ -283,7 +302,7 @@ def column_to_wire(column: Column) -> list[Any]:
     if column.domain is None and (column.type.element or column.type).is_oid_alias:
         declared = f"pg_catalog.{declared}"  # A user-defined type may have the name.
     packed = [column.name, declared, column.not_null, column.default, column.generated]
-    return [*packed, identity, column.collation] if column.collation else [*packed, identity]
+    return [*packed, identity, *filter(None, [column.collation, column.key_rule])]
 
 
 def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
@@ -297,6 +316,7 @@ def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
         type=base,
         domain=domain,
         collation=_text(collation[0]) if collation else None,
+        key_rule=_text(collation[1]) if collation[1:] else None,
         not_null=bool(not_null),
         default=_or_none(default),
         generated=_or_none(generated),

@@ -54,13 +54,17 @@ def _variable(source: Source, name: str) -> Variable:
     is_constant = reader.accept("constant")
     variable = Variable(name, _type(source, name), is_constant=is_constant)
     start = reader.start
+    variable.collation = getattr(variable.declared, "collation", None)
     if reader.accept("collate"):
-        variable.collation = source.dotted_name()[-1]
+        parts = source.dotted_name()
         if not (variable.type.element or variable.type).is_text:
             message = f"collations are not supported by type {variable.type.name}"
             raise source.error(message, start, sqlstate.DATATYPE_MISMATCH)
-        if source.check_syntax is not None:
-            source.types.check_collation(variable.collation)
+        try:
+            variable.collation = source.types.collation(parts)
+        except Error:  # A stored routine may name a collation that was never checked.
+            if source.check_syntax is not None:
+                raise
     start = reader.start
     variable.not_null = reader.accept("not", "null")
     if reader.accept_one_of("default", ":=", "="):

@@ -40,8 +40,8 @@ class Types(Protocol):
         """Whether no variable can have this type."""
         ...
 
-    def check_collation(self, name: str) -> None:
-        """Raise an error if there is no such collation."""
+    def collation(self, parts: Sequence[str]) -> str:
+        """The stored name of a collation, which must exist."""
         ...
 
 

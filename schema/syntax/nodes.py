@@ -339,6 +339,12 @@ class Collate(Expression):
 
     operand: Expression
     name: str
+    schema: str | None = None
+
+    @property
+    def parts(self) -> tuple[str, ...]:
+        """The name with its qualifier."""
+        return (self.name,) if self.schema is None else (self.schema, self.name)
 
 
 @dataclass(slots=True, eq=False, repr=False)

@@ -105,7 +105,7 @@ def read_expression(reader: Reader, above: int = 0) -> Expression:
             reader.expect("at", "time", "zone")
             left = nodes.Call(start, "timezone", [read_expression(reader, AT), left], is_sql_form=True)
         elif level == COLLATE:
-            left = nodes.Collate(reader.take().start, left, _collation(reader))
+            left = nodes.Collate(reader.take().start, left, *_collation(reader))
         else:
             left = _binary(reader, left, level)
     if reader.distances == distances or above >= EQUALITY:
@@ -228,9 +228,10 @@ def _quantified(reader: Reader, start: int, op: str, left: Expression, in_catalo
     return nodes.Quantified(start, op, left, right, is_all, in_catalog)
 
 
-def _collation(reader: Reader) -> str:
+def _collation(reader: Reader) -> tuple[str, str | None]:
     reader.accept("pg_catalog", ".")
-    return reader.take().value if reader.key in (STRING, "default") else ".".join(reader.dotted_name())
+    *schema, name = [reader.take().value] if reader.key in (STRING, "default") else reader.dotted_name()
+    return name, ".".join(schema) or None
 
 
 def _test(reader: Reader, operand: Expression) -> Expression:

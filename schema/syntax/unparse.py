@@ -86,7 +86,7 @@ class _Writer:
             case nodes.Not():
                 return f"NOT {write(node.operand)}"
             case nodes.Collate():
-                return f"{write(node.operand)} COLLATE {quote_name(node.name)}"
+                return f"{write(node.operand)} COLLATE {'.'.join(map(quote_name, node.parts))}"
             case nodes.IsDistinct():
                 op = "<=>" if node.is_symbol else f"IS {'NOT ' * node.negated}DISTINCT FROM"
                 return f"{write(node.left)} {op} {write(node.right)}"

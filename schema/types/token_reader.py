@@ -135,6 +135,11 @@ class TokenReader:
             )
         return parts[-1]
 
+    def entry_name(self, part: str, *, new: bool = False) -> str:
+        """Consume the name of an entry in a part of the dictionary, such as a collation. Return its stored name."""
+        start = self.offset
+        return self.object_name(self.dotted_name("a name"), start, self.previous_end())
+
     def column_name(self, hint: str) -> tuple[str, str]:
         """Consume ``[schema.]table.column`` and return the table's stored name and the column."""
         start, parts = self.offset, self.dotted_name("a table and a column")

@@ -116,7 +116,7 @@ def _using_expressions(text: str, tokens: list[Token]) -> Iterator[str]:
 @LEVEL_1.replaces(table_rules.complete_index)
 def _complete_index(current: AnyFunction, index: IndexDef, *others: Any) -> Any:
     """Level 1 has only btree indexes."""
-    return current(index.as_btree(), *others)
+    return current(index.as_btree().without_inert_collations(), *others)
 
 
 @LEVEL_1.replaces(constraints.continues_expression)

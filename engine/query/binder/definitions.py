@@ -102,7 +102,9 @@ def new_expression(
         and (value.type.element or value.type).name == "record"
     ):
         raise context.error(node, "an index column cannot have the pseudo-type record", INVALID_TABLE_DEFINITION)
-    value = collate_definition(with_definition_names(context, value), table, rel)
+    value = collate_definition(
+        dictionary, with_definition_names(context, value), table, rel, is_key=place == "an index expression"
+    )
     return context, node, padded_definition(context, value, is_key=place == "an index expression")
 
 

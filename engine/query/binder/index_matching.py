@@ -41,6 +41,7 @@ from exdbsql.engine.query.ir.strictness import rejects_nulls
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.engine.query.parser.lexical import find_literals
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.collation_keys import collate_definition, column_key
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.padding_keys import padded_definition, unpadded_key
 from exdbsql.engine.query.semantics.scope import Scope, table_source
@@ -107,8 +108,8 @@ def bound_index(table: Table, index: IndexDef, dictionary: Dictionary) -> BoundI
 
 def _bound_part(table: Table, part: IndexColumn, dictionary: Dictionary) -> tuple[StatementContext, Expr] | None:
     if part.expression is None:
-        return None
-    context, expr = bind_stored(_bound, table, part.expression, dictionary)
+        return (_bound(table, "NULL", dictionary)[0], column_key(table, part, REL)) if part.key_rule else None
+    context, expr = bind_stored(_bound, table, part.collated_expression, dictionary)
     return context, unpadded_key(expr) if part.ignores_padding else expr
 
 
@@ -128,7 +129,7 @@ def _bind_text(table: Table, text: str, dictionary: Dictionary) -> tuple[Stateme
     context.next_rel = REL + 1
     node = selected(parsed)
     expr = rewrite(ExpressionBinder(context, scope, QueryBinder(context), "an index").bind(node), preset_option)
-    expr = padded_definition(context, expr, is_key=True)
+    expr = padded_definition(context, collate_definition(dictionary, expr, table, REL, is_key=True), is_key=True)
     return context, operators.resolved(context, node, expr, TEXT) if expr.type is None else expr
 
 

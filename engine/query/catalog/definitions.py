@@ -71,6 +71,13 @@ def index_part_sql(source: CatalogSource, index: IndexDef, part: IndexColumn, pr
     return text if called_name(part.expression) and _CALL.fullmatch(text) else f"({text})"
 
 
+def _collation_sql(source: CatalogSource, index: IndexDef, part: IndexColumn) -> str:
+    """The COLLATE clause of a key part after a space. It is omitted if the column has that collation."""
+    name = part.collation or part.inert_collation
+    own = None if part.expression else source.dictionary.tables[index.table].column(part.name).collation or "default"
+    return "" if name is None or name == own else f" COLLATE {source.names.shown_collation(name)}"
+
+
 def operator_class_sql(source: CatalogSource, index: IndexDef, part: IndexColumn) -> str:
     """The operator class of a key part after a space. It is omitted if it is the default."""
     name, table = part.operator_class, source.dictionary.tables[index.table]
@@ -90,6 +97,7 @@ def index_sql(source: CatalogSource, index: IndexDef, pretty: bool = False) -> s
     """The CREATE INDEX statement."""
     parts = [
         index_part_sql(source, index, part, pretty)
+        + _collation_sql(source, index, part)
         + operator_class_sql(source, index, part)
         + " DESC" * part.descending
         + (" NULLS LAST" if part.descending else " NULLS FIRST") * part.nulls_swapped

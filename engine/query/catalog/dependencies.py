@@ -10,10 +10,12 @@ from exdbsql.engine.query.catalog.partitions import partition_dependencies
 from exdbsql.engine.query.catalog.policies import policies_in
 from exdbsql.engine.query.catalog.procedures import Procedures
 from exdbsql.engine.query.catalog.relations import defaults
+from exdbsql.engine.query.catalog.schema_objects import listed_objects
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
 from exdbsql.engine.query.catalog.user_operators import function_of, operand_oids
 from exdbsql.schema.changes.column_mentions import mentions
+from exdbsql.schema.changes.collation_changes import collation_uses
 from exdbsql.schema.changes.extension_uses import dependents
 from exdbsql.schema.changes.routine_uses import Use, called
 from exdbsql.schema.model.oids import FIRST_USER_OID
@@ -21,6 +23,7 @@ from exdbsql.schema.model.policies import policy_query
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.references import code_references, referenced_relations
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.schema_objects import ExtendedStatistics
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_texts import CODE_PARTS, StoredText, texts_of
 from exdbsql.schema.model.table import ForeignKey, UniqueKey
@@ -156,6 +159,17 @@ def _of_operators(source: CatalogSource) -> _Edges:
         yield from _types(own, *operand_oids(source, one))
 
 
+def _of_objects(source: CatalogSource) -> _Edges:
+    for catalog, oid, one in listed_objects(source):
+        own = _address(catalog, oid)
+        yield own, _address("pg_namespace", source.namespace(one.name)), "n"
+        if isinstance(one, ExtendedStatistics):
+            yield own, _relation(source, one.table), "a"
+        else:
+            for use in collation_uses(source.dictionary, one.name):
+                yield _user(source, use._replace(place="column") if use.place == "generated" else use), own, "n"
+
+
 def _of_triggers(source: CatalogSource) -> _Edges:
     for oid, trigger, function, constraint, key, _ in all_triggers(source, Procedures(source)):
         own = _address("pg_trigger", oid)
@@ -253,6 +267,7 @@ def pg_depend(source: CatalogSource) -> Rows:
         _of_queries,
         _of_routines,
         _of_operators,
+        _of_objects,
         _of_triggers,
         _of_policies,
         _of_texts,

@@ -69,8 +69,12 @@ def _keys(oid_of: Oids, part: str, name: Any, value: Any) -> Iterator[object]:
                 yield oid_of.constraint(value.table, name)
             if any(column.operator_class for column in value.columns):
                 yield Trait.CLASSED
+            if any(column.inert_collation or column.collation for column in value.columns):
+                yield Trait.COLLATED
         case "types":
             yield from (array_type_name(bare_name(name)), *oid_of.user_types(name))
+            if isinstance(value, Domain) and value.collation:
+                yield Trait.COLLATED
             for check in value.checks if isinstance(value, Domain) else ():
                 yield from (bare_name(check.name), oid_of.constraint(name, check.name))
         case "routines":

@@ -19,6 +19,7 @@ from exdbsql.engine.query.catalog.object_descriptions import descriptions_in
 from exdbsql.engine.query.catalog.partition_functions import PartitionLookups
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions
+from exdbsql.engine.query.catalog.schema_objects import ObjectFunctions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
@@ -35,7 +36,7 @@ from exdbsql.schema.values.array import Array
 _T = TypeVar("_T")
 
 
-class Lookups(PartitionLookups):
+class Lookups(PartitionLookups, ObjectFunctions):
     """The functions for one dictionary and search path. Most methods have the names of their SQL functions."""
 
     def __init__(self, source: CatalogSource) -> None:

@@ -10,6 +10,7 @@ from exdbsql.engine.query.catalog.definitions import called_name, column_express
 from exdbsql.engine.query.catalog.exclusions import exclusions, operator_oids
 from exdbsql.engine.query.catalog.index_methods import class_of_part
 from exdbsql.engine.query.catalog.policies import policies_in
+from exdbsql.engine.query.catalog.schema_objects import collation_oid, listed_objects
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array, row
 from exdbsql.engine.query.catalog.types import type_row
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
@@ -99,6 +100,8 @@ def _index_columns(source: CatalogSource, index: IndexDef) -> list[Column]:
         else Column(called_name(part.expression) or "expr", source.expression_type(part.expression, table))
         for part in index.columns
     ]
+    pairs = zip(keys, index.columns, strict=True)
+    keys = [replace(key, collation=part.collation or part.inert_collation or key.collation) for key, part in pairs]
     return keys + [plain[name] for name in index.include]
 
 
@@ -122,7 +125,7 @@ def pg_attribute(source: CatalogSource) -> Rows:
                 attnotnull=is_required(source.tables.get(name), column),
                 atthasdef=bool(column.default or column.generated), attidentity=_IDENTITIES[column.identity],
                 attgenerated="s" if column.generated else "", attislocal=not is_partition, attinhcount=int(is_partition),
-                attcollation=oids.collation_oid(column.collation) if column.collation else t["typcollation"],
+                attcollation=collation_oid(source, column.collation) if column.collation else t["typcollation"],
             )  # fmt: skip
 
 
@@ -147,7 +150,7 @@ def pg_index(source: CatalogSource) -> Rows:
             indisexclusion=index.exclusion is not None, indimmediate=not (key or index.as_key()).deferrable,
             indisvalid=is_valid_index(source.dictionary, table, name), indisready=True, indislive=True,
             indkey=_numbers(table, index.column_names + index.include),
-            indcollation=array(map(_collation, _index_columns(source, index)[: len(types)])),
+            indcollation=array(_collation(source, one) for one in _index_columns(source, index)[: len(types)]),
             indclass=array(map(partial(class_of_part, index), index.columns, types)),
             indoption=array(part.descending + 2 * (part.descending != part.nulls_swapped) for part in index.columns),
             indexprs=", ".join(part.expression for part in index.columns if part.expression) or None,
@@ -172,10 +175,10 @@ def pg_partitioned_table(source: CatalogSource) -> Rows:
         )  # fmt: skip
 
 
-def _collation(column: Column) -> int:
+def _collation(source: CatalogSource, column: Column) -> int:
     t = column.type.element or column.type
     default = t.definition.collation_oid if t.definition else 0
-    return oids.collation_oid(column.collation) if column.collation else default
+    return collation_oid(source, column.collation) if column.collation else default
 
 
 def _numbers(table: Table, names: Iterable[str]) -> Array | None:
@@ -254,6 +257,7 @@ def descriptions(source: CatalogSource) -> dict[tuple[int, str, int], str]:
     }
     found |= {(source.oid_of.routine(one), "pg_proc", 0): one.comment for one in source.routines if one.comment}
     found |= {(source.oid_of.routine(one), "pg_operator", 0): one.comment for one in source.operators if one.comment}
+    found |= {(oid, catalog, 0): one.comment for catalog, oid, one in listed_objects(source) if one.comment}
     found |= {
         (source.oid_of.trigger(t.relation, t.name), "pg_trigger", 0): t.comment for t in source.triggers if t.comment
     }

@@ -7,6 +7,7 @@ from typing import Any, Final
 from exdbsql.engine.query.catalog import oids, roles
 from exdbsql.engine.query.catalog.definitions import column_expression
 from exdbsql.engine.query.catalog.directory import Trait
+from exdbsql.engine.query.catalog.schema_objects import collation_oid, collation_rows
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
 from exdbsql.schema.base.identifiers import array_type_name
 from exdbsql.schema.base.manifests import Manifest
@@ -15,6 +16,7 @@ from exdbsql.schema.catalogs.declarations import SystemRelation, system_row_type
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.table import Column
+from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES, STANDARD_DOMAIN_OIDS
@@ -79,6 +81,10 @@ def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
             typnotnull=domain.not_null, typdefaultbin=default,
             typdefault=default and source.expression_sql(default, None),
         )  # fmt: skip
+        for oid in source.oid_of.user_types(domain.name):
+            by_oid[oid]["typcollation"] = (
+                collation_oid(source, domain.collation) if domain.collation else base["typcollation"]
+            )
     return found
 
 
@@ -164,9 +170,12 @@ def pg_enum(source: CatalogSource) -> Rows:
 def pg_collation(source: CatalogSource) -> Rows:
     """The rows of ``pg_collation``."""
     yield 100, "default", 11, oids.OWNER, "d", True, -1, None, None, None, None
-    tables = source.about(Trait.COLLATED).tables
-    used = {column.collation for table in tables.values() for column in table.columns if column.collation}
-    for name in sorted(used - {"default"} | {"C", "POSIX"}):
+    yield from collation_rows(source)
+    users = source.about(Trait.COLLATED)
+    used = {column.collation for table in users.tables.values() for column in table.columns}
+    used |= {part.collation or part.inert_collation for index in users.indexes.values() for part in index.columns}
+    used |= {domain.collation for domain in users.domains.values()}
+    for name in sorted({one for one in used if one and is_collation(one)} - {"default"} | {"C", "POSIX"}):
         is_icu = name.endswith("-x-icu")
         locales = (None, None, name.removesuffix("-x-icu")) if is_icu else (name, name, None)
         yield oids.collation_oid(name), name, 11, oids.OWNER, "i" if is_icu else "c", True, -1, *locales, None

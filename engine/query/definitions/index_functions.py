@@ -22,6 +22,7 @@ from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.collation_keys import column_key
 from exdbsql.engine.query.semantics.padding_keys import unpadded_key
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
@@ -99,11 +100,12 @@ def _part(
     table: Table, column: IndexColumn, dictionary: Dictionary, compiler: ExpressionCompiler
 ) -> tuple[str, KeyPart]:
     """Source of one part of the value, and what the order must know of it."""
-    if column.expression is None:
+    if column.expression is None and column.key_rule is None:
         part = column_part(table, column)
         code = f"row[{table.column_index(column.name)}]"
     else:
-        expr = bound_expression(table, column.expression, dictionary, 1)
+        text = column.collated_expression
+        expr = bound_expression(table, text, dictionary, 1) if text else column_key(table, column, 1)
         may_be_nan = expr.known_type.is_float or expr.known_type.name == "numeric"
         part = KeyPart(True, may_be_nan, column.descending, column.nulls_swapped)
         code = compiler.value(unpadded_key(expr) if column.ignores_padding else expr)

@@ -50,7 +50,11 @@ def reachable(dictionary: Dictionary, roots: Iterable[Routine]) -> Dictionary:
     routines = {name: tuple(map(_behaviour, overloads)) for name, overloads in named.items()}
     schemas = frozenset(map(schema_of, (*routines, *types)))
     return Dictionary(
-        routines=persistent(routines), types=persistent(types), schemas=schemas, extensions=dictionary.extensions
+        routines=persistent(routines),
+        types=persistent(types),
+        schemas=schemas,
+        extensions=dictionary.extensions,
+        collations=dictionary.collations,
     )
 
 

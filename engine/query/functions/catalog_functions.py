@@ -118,11 +118,8 @@ def _functions() -> list[Function]:
         _function(name, (BIGINT,), BOOLEAN, "({0} is not None)")
         for name in (
             *(
-                "pg_operator_is_visible",
                 "pg_conversion_is_visible",
-                "pg_statistics_obj_is_visible",
                 *(f"pg_ts_{kind}_is_visible" for kind in ("config", "dict", "parser", "template")),
-                "pg_collation_is_visible",
             ),
             "pg_opclass_is_visible",
             "pg_opfamily_is_visible",
@@ -155,7 +152,6 @@ def _functions() -> list[Function]:
         _function("getdatabaseencoding", (), TEXT, "'UTF8'"),
         _function("pg_is_in_recovery", (), BOOLEAN, "in_recovery(txn)", names=(("in_recovery", _is_in_recovery),)),
         _function("pg_relation_is_publishable", (BIGINT,), BOOLEAN, "({0} is None)"),
-        _function("pg_get_statisticsobjdef_columns", (BIGINT,), TEXT, "None", nullable=True),
         _function("pg_is_other_temp_schema", (BIGINT,), BOOLEAN, "({0} is None)"),
         _function("pg_tablespace_location", (BIGINT,), TEXT, "str()"),
         _function("pg_size_pretty", (NUMERIC,), TEXT, "pretty_size({0})", names=(("pretty_size", _pretty_size),)),

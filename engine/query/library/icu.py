@@ -1,26 +1,26 @@
 """Sort keys and case conversion for ICU collations. The system's ICU library is loaded on first use."""
 
 import ctypes
-import ctypes.util
 import sys
 from ctypes import POINTER, c_char_p, c_int32, c_void_p
 from functools import cache
 from typing import Any, Final
 
+from exdbsql.schema.base.outside_data import icu_libraries
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
-from exdbsql.schema.types.collations import ICU_SUFFIX
+from exdbsql.schema.types.collations import ICU_SUFFIX, is_nondeterministic
 from exdbsql.schema.values.array import Array
 
 _UTF16: Final = "utf-16-le" if sys.byteorder == "little" else "utf-16-be"
-_DOTLESS_I: Final = ("tr-", "az-")
+_DOTLESS_I: Final = ("tr-", "az-", "tr_", "az_", "tr ", "az ")
 
 
 @cache
 def _library() -> tuple[ctypes.CDLL, str]:
     """Return the library and the version suffix of its symbols."""
-    for path in filter(None, map(ctypes.util.find_library, ("icui18n", "icucore"))):
+    for path in icu_libraries():
         library = ctypes.CDLL(path)
         for suffix in ("", *(f"_{version}" for version in range(53, 200))):
             if hasattr(library, f"ucol_open{suffix}"):
@@ -37,9 +37,10 @@ def _function(name: str, result: Any, *arguments: Any) -> Any:
 @cache
 def collator(collation: str) -> int:
     """Return the address of a collator, which stays open. Raises 42704 if ICU does not know the locale."""
-    locale = collation.removesuffix(ICU_SUFFIX).replace("-", "_").encode()
+    own, is_user_defined, _ = collation.rpartition(" ")
+    locale = (own if is_user_defined else collation.removesuffix(ICU_SUFFIX).replace("-", "_")).encode()
     known = map(_function("uloc_getAvailable", c_char_p, c_int32), range(_function("uloc_countAvailable", c_int32)()))
-    if locale == b"und" or locale in known:
+    if is_user_defined or locale == b"und" or locale in known:
         address: int | None = _function("ucol_open", c_void_p, c_char_p, POINTER(c_int32))(locale, c_int32())
         if address is not None:
             return address
@@ -50,6 +51,7 @@ def collation_key(value: Any, collation: str) -> Any:
     """Map a text, or the elements of an array, to a text whose code point order is the order of the collation.
 
     The key ends with a zero and the original text. This breaks ties as PostgreSQL does and makes the key reversible.
+    A nondeterministic collation has no such ending.
     """
     if not isinstance(value, str):
         return None if value is None else Array(collation_key(item, collation) for item in yielding(value))
@@ -60,22 +62,48 @@ def collation_key(value: Any, collation: str) -> Any:
         key = ctypes.create_string_buffer(size)
         size = write(collator(collation), units, len(units) // 2, key, size)
         if size <= len(key):
-            return f"{key.value.decode('latin-1')}\0{value}"
+            return key.value.decode("latin-1") + ("" if is_nondeterministic(collation) else f"\0{value}")
+
+
+class _Key(str):
+    """A key of a nondeterministic collation, with the text that it stands for."""
+
+    __slots__ = ("value",)
+    value: str
+
+
+def reversible_key(value: Any, collation: str) -> Any:
+    """Like `collation_key`, but `collation_value` accepts the result for any collation."""
+    if value is None or not is_nondeterministic(collation):
+        return collation_key(value, collation)
+    if not isinstance(value, str):
+        return Array(reversible_key(item, collation) for item in yielding(value))
+    key = _Key(collation_key(value, collation))
+    key.value = value
+    return key
 
 
 def collation_value(key: Any, collation: str) -> Any:
-    """Invert `collation_key`."""
+    """Invert `reversible_key`."""
     if not isinstance(key, str):
         return None if key is None else Array(collation_value(item, collation) for item in key)
-    return key.partition("\0")[2]
+    return key.value if isinstance(key, _Key) else key.partition("\0")[2]
 
 
 def collation_sorted(values: list[Any], collation: str, descending: bool) -> list[Any]:
-    """Sort the input of an aggregate, which is a list of values or of argument tuples. A NULL keeps its position."""
+    """Sort the input of an aggregate, which is a list of values or of argument tuples. A NULL keeps its position.
+
+    Of the values that are equal in a nondeterministic collation, only the first remains.
+    """
 
     def key(item: Any) -> Any:
         return collation_key(item[0] if type(item) is tuple else item, collation)
 
+    if is_nondeterministic(collation):
+        distinct: dict[Any, Any] = {}
+        for item in yielding(values):
+            distinct.setdefault((key(item), item[1:] if type(item) is tuple else ()), item)
+        values = list(distinct.values())
     ordered = iter(sorted((item for item in yielding(values) if item is not None), key=key, reverse=descending))
     return [None if item is None else next(ordered) for item in yielding(values)]
 

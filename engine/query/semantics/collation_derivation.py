@@ -1,6 +1,7 @@
 """Derives the collation of a bound expression from its columns and COLLATE clauses."""
 
 from collections.abc import Iterable, Mapping
+from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.catalog.directory import Trait, directory_of
@@ -9,8 +10,18 @@ from exdbsql.engine.query.ir.expressions import Accumulator, Call, Column, Expr,
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Table
-from exdbsql.schema.types.collations import ICU_SUFFIX, is_icu
+from exdbsql.schema.types.collations import (
+    CODE_POINT_COLLATIONS,
+    ICU_SUFFIX,
+    is_collation,
+    is_icu,
+    is_nondeterministic,
+    missing_collation,
+)
+from exdbsql.schema.types.composite_types import Composite
 
 COLLATE: Final = "COLLATE"
 """The name of the `Call` that marks a COLLATE clause until collations are applied."""
@@ -25,21 +36,38 @@ class Derivation(NamedTuple):
     explicit: bool = False
 
 
+def stored_collation(names: Names, parts: tuple[str, ...]) -> str:
+    """The name of a built-in collation, or the stored name of a user-defined one (42704)."""
+    if len(parts) == 1 and is_collation(parts[0]):
+        return parts[0]
+    if (stored := names.entry("collations", parts)) not in names.dictionary.collations:
+        raise missing_collation(".".join(parts))
+    return stored
+
+
+def with_implicit_collation(arg: Expr, name: str) -> Expr:
+    """A value that has a collation as a column would."""
+    return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg,), names=(("implicit", name),))
+
+
 def with_collation(context: StatementContext, arg: Expr, name: str) -> Expr:
     """Bind ``arg COLLATE name``. A code point collation matters only if it can override an ICU collation."""
     known = context.dictionary
     collated = list(directory_of(known).get(Trait.COLLATED, ()))
     texts = name, context.text, *(view.query for view in filter(None, map(known.views.get, collated)))
-    if any(ICU_SUFFIX in text for text in texts) or any(
-        map(has_icu_column, filter(None, map(known.tables.get, collated)))
+    if (
+        known.collations
+        or any(getattr(known.types.get(one), "collation", None) for one in collated)
+        or any(ICU_SUFFIX in text for text in texts)
+        or any(map(has_icu_column, filter(None, map(known.tables.get, collated))))
     ):
         return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg,), names=(("collation", name),))
     return arg
 
 
 def has_icu_column(table: Table) -> bool:
-    """Whether a column has an ICU collation."""
-    return any(is_icu(column.collation) for column in table.columns if column.collation)
+    """Whether a column may have an ICU order."""
+    return any(column.collation not in CODE_POINT_COLLATIONS for column in table.columns if column.collation)
 
 
 def is_collatable(expr: Expr) -> bool:
@@ -61,8 +89,12 @@ def _merged(parts: Iterable[Derivation]) -> Derivation:
 class Collations:
     """The collations within one statement, whose relation numbers are unique."""
 
-    def __init__(self, nodes: list[Any], tables: Mapping[int, Table], ctes: Mapping[int, p.Plan]) -> None:
-        self._tables = tables
+    def __init__(
+        self, dictionary: Dictionary, nodes: list[Any], tables: Mapping[int, Table], ctes: Mapping[int, p.Plan]
+    ) -> None:
+        self._tables, self._nodes = tables, nodes
+        self._rules = {name: one.rule for name, one in dictionary.collations.items()}
+        self.has_key_rules = any(map(is_nondeterministic, self._rules.values()))
         self.relations = {node.rel: node for node in nodes if isinstance(node, p.RELATIONS)}
         self._ctes = dict(ctes)
         self._folds: dict[int, tuple[Expr, ...]] = {}
@@ -76,15 +108,37 @@ class Collations:
                 for before, step in zip((node.first, *node.steps), node.steps, strict=False):
                     self._folds.update((id(e), (before,)) for e in p.walk(step) if isinstance(e, Accumulator))
 
-    def icu_name(self, *operands: Expr | Derivation) -> str | None:
-        """Return the ICU collation of an operation on these operands, or None for code point order."""
-        names = _merged(one if isinstance(one, Derivation) else self._of(one) for one in operands).names
-        if not any(map(is_icu, names)):
+    def _rule(self, name: str) -> str | None:
+        return name if is_icu(name) else self._rules.get(name)
+
+    def _names(self, operands: Iterable[Expr | Derivation]) -> frozenset[str]:
+        return _merged(one if isinstance(one, Derivation) else self._of(one) for one in operands).names
+
+    def of_result(self, plan: p.Plan) -> dict[int, str]:
+        """See `StatementContext.result_collations`."""
+        found = (self.output(plan, at).names for at in range(len(p.output_columns(plan))))
+        return {at: name for at, names in enumerate(found) for name in names if len(names) == 1 and self._rule(name)}
+
+    def key_rule(self, *operands: Expr | Derivation) -> str | None:
+        """Like `order_rule`, for a test of equality. Only a nondeterministic collation matters to it."""
+        rules = map(self._rule, self._names(operands))
+        return self.order_rule(*operands) if any(map(is_nondeterministic, rules)) else None
+
+    @cached_property
+    def has_keyed_rows(self) -> bool:
+        """Whether the statement makes a row value with a field of a nondeterministic collation."""
+        rows = (node for node in self._nodes if type(node) is Call and node.name == "record")
+        return any(self.key_rule(field) for row in rows for field in row.args)
+
+    def order_rule(self, *operands: Expr | Derivation) -> str | None:
+        """Return the rule for an operation on these operands, or None for code point order."""
+        names = self._names(operands)
+        if not any(map(self._rule, names)):
             return None
         if len(names) > 1:
             message = "could not determine which collation to use for string comparison"
             raise ProgrammingError(message, sqlstate=_INDETERMINATE_COLLATION, hint="Add a COLLATE clause.")
-        return min(names)
+        return self._rule(min(names))
 
     @recursive
     def output(self, plan: Any, index: int) -> Derivation:
@@ -117,7 +171,10 @@ class Collations:
     def _derive(self, expr: Expr) -> Derivation:
         match expr:
             case Call() if expr.name == COLLATE:
-                return Derivation(frozenset([expr.names[0][1]]), explicit=True)
+                return Derivation(frozenset([expr.names[0][1]]), explicit=expr.names[0][0] != "implicit")
+            case Call(name="field", args=(Expr(type=Composite(members=members)),)):
+                name = members[int(expr.template.rpartition("[")[2][:-1])].collation
+                return Derivation(frozenset([name] if name else ()))
             case Column():
                 return self._column(expr.rel, expr.index)
             case Accumulator():

@@ -1,10 +1,9 @@
 """Applies ICU collations to a bound statement, before it is optimized.
 
 Operations that depend on order get sort keys as their operands. The optimizer and the indexes therefore know only code
-point order. Equality is the same in all collations.
+point order. :mod:`.nondeterministic` does the same for equality.
 """
 
-from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar
@@ -20,12 +19,15 @@ from exdbsql.engine.query.ir.statements import (
     as_tuple,
 )
 from exdbsql.engine.query.library import icu
-from exdbsql.engine.query.semantics.collation_derivation import COLLATE, Collations, has_icu_column, is_collatable
+from exdbsql.engine.query.semantics.collation_derivation import COLLATE, Collations, has_icu_column
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.nondeterministic import EqualityKeys, KeyFunction, key_call, keyed_plan
 from exdbsql.engine.query.semantics.padding_keys import has_mixed_padding, with_padding_keys
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import IndexColumn, Table
+from exdbsql.schema.types.collations import is_nondeterministic
 from exdbsql.schema.types.sql_types import TEXT
 
 T = TypeVar("T")
@@ -34,11 +36,20 @@ _INEQUALITIES: Final = ("<", "<=", ">", ">=")
 _HYPOTHETICAL_SETS: Final = ("rank", "dense_rank", "percent_rank", "cume_dist")
 
 
-def collate_statement(context: StatementContext, body: T, ctes: tuple[tuple[int, p.Plan | Change], ...] = ()) -> T:
-    """Apply collations and padding keys to a plan or a change. `ctes` are the CTEs that it does not contain."""
+def collate_statement(
+    context: StatementContext,
+    body: T,
+    ctes: tuple[tuple[int, p.Plan | Change], ...] = (),
+    rows: Mapping[int, Table] | None = None,
+) -> T:
+    """Apply collations and padding keys to a plan or a change.
+
+    `ctes` are the CTEs that it does not contain, and `rows` the tables of the relations that it does not scan.
+    """
     parts = body, *(part for _, part in ctes)
     nodes = [node for part in parts for node in p.walk(as_tuple(part))]
     tables = {node.rel: context.dictionary.table(node.table) for node in nodes if isinstance(node, p.Scan)}
+    tables.update(rows or {})
     for part in parts:
         if isinstance(part, Change):
             tables[part.row.row_rel] = part.row.table
@@ -46,35 +57,46 @@ def collate_statement(context: StatementContext, body: T, ctes: tuple[tuple[int,
             tables[part.conflict.old_rel] = tables[part.conflict.excluded_rel] = part.row.table
     if any(map(has_icu_column, tables.values())) or any(map(_is_clause, nodes)):
         plans = {number: part if isinstance(part, p.Plan) else _returned(part) for number, part in ctes}
-        body = _Rewriter(Collations(nodes, tables, plans), context).apply(body)
+        collations = Collations(context.dictionary, nodes, tables, plans)
+        context.result_collations = collations.of_result(body) if isinstance(body, p.Plan) else {}
+        body = _Rewriter(collations, context).apply(body)
     if has_mixed_padding(nodes):
         body = with_padding_keys(context, body, nodes)
     return body
 
 
-def collate_definition(expr: Expr, table: Table | None, rel: int) -> Expr:
-    """Apply collations to an expression over a row. It must not need ICU, whose version can differ between nodes."""
+def collate_definition(
+    dictionary: Dictionary, expr: Expr, table: Table | None, rel: int, *, is_key: bool = False
+) -> Expr:
+    """Apply collations to an expression over a row, or to the key of an index.
+
+    The expression must not need an ICU order, because ICU's version can differ between nodes.
+    """
     nodes = list(p.walk(expr))
     if not (table and has_icu_column(table)) and not any(map(_is_clause, nodes)):
         return expr
-    result: Expr = _Rewriter(Collations(nodes, {rel: table} if table else {}, {}), None).apply(expr)
-    return result
+    collations = Collations(dictionary, nodes, {rel: table} if table else {}, {})
+    result: Expr = _Rewriter(collations, None).apply(expr)
+    return key_call(icu.collation_key, result, collations.key_rule(expr) if is_key else None)
+
+
+def column_key(table: Table, part: IndexColumn, rel: int) -> Expr:
+    """The key of an index for a column with a nondeterministic collation."""
+    column = Column(table.column(part.name).type, True, rel, table.column_index(part.name), part.name)
+    return key_call(icu.collation_key, column, part.key_rule)
 
 
 def _is_clause(node: Any) -> bool:
-    return type(node) is Call and node.name == COLLATE
+    """Whether a node is a COLLATE clause, or a field of a row type that has collations."""
+    if type(node) is not Call:
+        return False
+    members = getattr(node.args[0].type, "members", ()) if node.name == "field" else ()
+    return node.name == COLLATE or any(one.collation for one in members)
 
 
 def _returned(change: Change) -> p.Plan:
     returning = change.returning or Returning((), ())
     return p.Values((returning.exprs,), returning.columns)
-
-
-def _call(function: Callable[[Any, str], Any], arg: Expr, collation: str | None) -> Expr:
-    if collation is None or not is_collatable(arg):
-        return arg
-    name, args = function.__name__, (arg, Const(TEXT, False, collation))
-    return Call(arg.type, arg.nullable, name, f"{name}({{0}}, {{1}})", args, names=((name, function),))
 
 
 def _sort_key(collation: str, value: Any) -> Any:
@@ -86,8 +108,9 @@ class _Rewriter:
 
     def __init__(self, collations: Collations, context: StatementContext | None) -> None:
         self._collations = collations
-        self._name = collations.icu_name
+        self._name = collations.order_rule
         self._context = context
+        self._equality = EqualityKeys(collations, context) if collations.has_key_rules else None
 
     @recursive
     def apply(self, old: Any) -> Any:
@@ -95,6 +118,10 @@ class _Rewriter:
             return tuple([self.apply(item) for item in old])
         names = p.CHILD_FIELDS.get(type(old)) or STATEMENT_FIELDS.get(type(old))
         new = replace(old, **{name: self.apply(getattr(old, name)) for name in names}) if names else old
+        new = self._ordered(old, new)
+        return new if self._equality is None else self._equality.apply(old, new)
+
+    def _ordered(self, old: Any, new: Any) -> Any:
         match old:
             case Call():
                 return self._function(old, new)
@@ -105,7 +132,11 @@ class _Rewriter:
                 return replace(new, left=self._key(new.left, name), right=self._key(new.right, name))
             case Quantified() if old.op in _INEQUALITIES:
                 if name := self._name(old.arg, self._collations.output(old.plan, 0)):
-                    return replace(new, arg=self._key(new.arg, name), plan=self._project(new.plan, [(0, name)]))
+                    return replace(
+                        new,
+                        arg=self._key(new.arg, name),
+                        plan=keyed_plan(self._context, new.plan, [(0, name)], icu.collation_key),
+                    )
             case p.SortKey():
                 return replace(new, expr=self._key(new.expr, self._name(old.expr)))
             case p.AggregateCall():
@@ -114,13 +145,13 @@ class _Rewriter:
                 return self._sort(old, new)
         return new
 
-    def _key(self, arg: Expr, name: str | None) -> Expr:
+    def _key(self, arg: Expr, name: str | None, function: KeyFunction = icu.collation_key) -> Expr:
         if name is not None:
             if self._context is None:
                 message = f'comparing with collation "{name}" in a table or index definition is not supported'
                 raise NotSupportedError(message, hint='Add COLLATE "C" to the comparison.')
             icu.collator(name)
-        return _call(icu.collation_key, arg, name)
+        return key_call(function, arg, name)
 
     def _pairs(self, old: tuple[Expr, ...], new: tuple[Expr, ...]) -> tuple[Expr, ...]:
         """Return the keys of operands that are compared in consecutive pairs."""
@@ -140,19 +171,27 @@ class _Rewriter:
         if old.name not in ("greatest", "least", "lower", "upper", "ILIKE") or not (name := self._name(*old.args)):
             return new
         if old.name == "ILIKE":
-            return replace(new, args=(*(_call(icu.collation_lower, arg, name) for arg in new.args[:2]), *new.args[2:]))
+            return replace(
+                new, args=(*(key_call(icu.collation_lower, arg, name) for arg in new.args[:2]), *new.args[2:])
+            )
         if old.name in ("lower", "upper"):
-            return _call(icu.collation_lower if old.name == "lower" else icu.collation_upper, new.args[0], name)
-        return _call(icu.collation_value, replace(new, args=tuple(self._key(arg, name) for arg in new.args)), name)
+            return key_call(icu.collation_lower if old.name == "lower" else icu.collation_upper, new.args[0], name)
+        return key_call(
+            icu.collation_value,
+            replace(new, args=tuple(self._key(arg, name, icu.reversible_key) for arg in new.args)),
+            name,
+        )
 
     def _aggregate(self, old: p.AggregateCall, new: p.AggregateCall) -> p.AggregateCall:
         if old.name in ("min", "max"):
-            return replace(new, args=(self._key(new.args[0], self._name(*old.args)),))
+            return replace(new, args=(self._key(new.args[0], self._name(*old.args), icu.reversible_key),))
         if old.name in _HYPOTHETICAL_SETS:
             names = list(map(self._name, old.args, old.direct))
             args, direct = (tuple(map(self._key, values, names)) for values in (new.args, new.direct))
             return replace(new, args=args, direct=direct)
         if old.distinct and old.name != "count" and (name := self._name(old.args[0])):
+            if old.machine is not None and is_nondeterministic(name):
+                raise NotSupportedError("nondeterministic collations are not supported for DISTINCT in this aggregate")
             # DISTINCT sorts the values themselves, by code point, so they are sorted again.
             builtin = find_aggregate(old.name, old.args[0].type)
             template = old.template or (builtin.template if builtin else "")
@@ -171,7 +210,7 @@ class _Rewriter:
             case p.Window():
                 call = node.calls[column.index].aggregate
         if isinstance(call, p.AggregateCall) and call.name in ("min", "max"):
-            return _call(icu.collation_value, column, self._name(*call.args))
+            return key_call(icu.collation_value, column, self._name(*call.args))
         return column
 
     def _sort(self, old: p.Sort, new: p.Sort) -> p.Plan:
@@ -179,14 +218,5 @@ class _Rewriter:
         if not any(name for _, name in keys):
             return new
         width = len(p.output_columns(new.child))
-        child = self._project(new.child, [*((i, None) for i in range(width)), *keys])
+        child = keyed_plan(self._context, new.child, [*((i, None) for i in range(width)), *keys], icu.collation_key)
         return p.Cut(p.Sort(child, tuple(replace(key, index=i) for i, key in enumerate(old.keys, width))), width)
-
-    def _project(self, plan: p.Plan, wanted: list[tuple[int, str | None]]) -> p.Plan:
-        """Select columns by position, as sort keys where a collation is given."""
-        assert self._context is not None
-        rel, columns = self._context.new_rel(), p.output_columns(plan)
-        values = [Column(column.type, column.nullable, rel, i, column.name) for i, column in enumerate(columns)]
-        exprs = tuple(self._key(values[i], name) for i, name in wanted)
-        source = p.Derived(rel, plan, "collated", len(columns))
-        return p.Project(source, exprs, tuple(columns[i] for i, _ in wanted), len(wanted))

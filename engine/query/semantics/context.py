@@ -81,6 +81,7 @@ class StatementContext:
         found_lists, used_lists: the lists that the binder has met, and those that it could extend.
         session_names: in the query of a view, the names of the session. The system catalogs show its database.
         variables: set for a statement of a routine, which has no lifted literals and no other parameters.
+        result_collations: for each output column of the query, its collation if that has an ICU order.
         called: the routine of the dictionary that each call means.
         node_types: if set, it receives the type of each expression.
         defined_rows: the type that a column definition list gives to a call in FROM.
@@ -116,6 +117,7 @@ class StatementContext:
     made: dict[str, Any] = field(default_factory=dict)
     session_names: Names | None = None
     variables: VariableUses | None = None
+    result_collations: dict[int, str] = field(default_factory=dict)
     called: dict[syntax.Node, Routine] = field(default_factory=dict)
     node_types: dict[syntax.Node, SqlType | None] | None = None
     defined_rows: dict[syntax.Node, SqlType] = field(default_factory=dict)

@@ -84,7 +84,13 @@ class PlanDependencies:
 
 def _visible(names: Names) -> tuple[object, ...]:
     """What the meaning of any name depends on."""
-    return names.searched, bool(names.dictionary.routines), names.has_operators, names.extensions
+    return (
+        names.searched,
+        bool(names.dictionary.routines),
+        names.has_operators,
+        names.dictionary.collations,
+        names.extensions,
+    )
 
 
 def _with_references(dictionary: Dictionary, names: set[str]) -> set[str]:

@@ -33,6 +33,7 @@ from exdbsql.schema.model.ddl_statements import CreateTable
 from exdbsql.schema.model.printer import storage_clause
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
+from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import SqlType
@@ -61,6 +62,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
         stored_type_sql(planned.type) if _has_own_text(planned.type.element or planned.type) else _type_text(column)
         for column, planned in zip(columns, query.statement.columns or (), strict=True)
     ]
+    types = [text + collate_sql(one.collation) for text, one in zip(types, query.statement.columns or (), strict=True)]
     parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
     if statement.on_commit is not None:

@@ -33,6 +33,7 @@ from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.references import shown_text
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.type_names import stored_type_sql
 
 
@@ -79,7 +80,8 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
     types = (t if t is None or t.names_objects else t.represented_as for t in (column.type for column in columns))
     parts = ", ".join(
-        f"{quote_name(name)} {kind and stored_type_sql(kind)}" for name, kind in zip(names, types, strict=True)
+        f"{quote_name(name)} {kind and stored_type_sql(kind)}{collate_sql(column.collation)}"
+        for name, kind, column in zip(names, types, columns, strict=True)
     )
     resolved, _ = resolved_ddl(f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}", session.names)
     (made,) = parse_ddl(resolved, session.dictionary.all_types)

@@ -6,9 +6,12 @@ from exdbsql.commands.definitions.routine_ddl import routine_notices
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import bare_name, without_prefixes
+from exdbsql.schema.changes.schema_objects import described_object
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
+from exdbsql.schema.model.schema_objects import PARTS
 from exdbsql.schema.model.table import Table
 
 
@@ -26,6 +29,10 @@ def skip_notices(statement: ddl.DdlStatement, before: Dictionary, after: Diction
             yield _exists(f'schema "{name}"', states.DUPLICATE_SCHEMA)
         case ddl.CreateExtension(name=name, if_not_exists=True) if name in before.extensions:
             yield _exists(f'extension "{bare_name(name)}"', states.DUPLICATE_OBJECT)
+        case ddl.CreateObject(kind=kind, definition=made) if made.name in getattr(before, PARTS[kind]):
+            yield _exists(described_object(kind, made.name), states.DUPLICATE_OBJECT)
+        case ddl.DropObject(kind=kind, names=names, if_exists=True):
+            yield from _absent(OPTIONAL_PARTS[PARTS[kind]].noun, names, getattr(before, PARTS[kind]))
         case ddl.DropExtension(names=names, if_exists=True):
             yield from _absent("extension", names, before.extensions)
         case ddl.AlterType(name=name, action=ddl.AddLabel(label=label, if_not_exists=True)):

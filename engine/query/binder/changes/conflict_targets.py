@@ -12,6 +12,7 @@ from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, boun
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Column, Expr, conjuncts
+from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.padding_keys import padded_definition, unpadded_key
 from exdbsql.engine.query.semantics.scope import Scope, Source, table_source
@@ -72,8 +73,8 @@ def _inferred(
     for element in node.elements:
         if element.operator_class is not None:
             raise context.unsupported(element, "an operator class in ON CONFLICT")
-    bound = [_as_in_an_index(context, binder.bind, element.value) for element in node.elements]
-    where = None if node.index_where is None else _as_in_an_index(context, binder.condition, node.index_where)
+    bound = [_as_in_an_index(context, source, binder.bind, element.value) for element in node.elements]
+    where = None if node.index_where is None else _as_in_an_index(context, source, binder.condition, node.index_where)
     conditions = () if where is None else tuple(conjuncts(where))
     columns = {expr.index for expr in bound if isinstance(expr, Column)}
     expressions = [unpadded_key(expr) for expr in bound if not isinstance(expr, Column)]
@@ -91,10 +92,13 @@ def _inferred(
 
 
 def _as_in_an_index(
-    context: StatementContext, bind: Callable[[syntax.Expression], Expr], node: syntax.Expression
+    context: StatementContext, source: Source, bind: Callable[[syntax.Expression], Expr], node: syntax.Expression
 ) -> Expr:
     context.mixes_padding = False  # An index binds each expression in a context of its own.
-    return padded_definition(context, bind(node), is_key=True)
+    expr = bind(node)
+    if not isinstance(expr, Column):
+        expr = collate_definition(context.dictionary, expr, source.table, source.rel, is_key=True)
+    return padded_definition(context, expr, is_key=True)
 
 
 def _unique_indexes(context: StatementContext, table: Table) -> Iterable[IndexDef]:
@@ -113,8 +117,8 @@ def _matches(
     own = {table.column_index(part.name) for part in index.columns if part.expression is None}
     parts = [
         (unpadded_key(expr), context)
-        for expr, context in zip(bound.parts, bound.contexts[:-1], strict=True)
-        if expr is not None
+        for part, expr, context in zip(index.columns, bound.parts, bound.contexts[:-1], strict=True)
+        if expr is not None and part.expression is not None
     ]
     if own != columns or bool(parts) is not bool(expressions):
         return False

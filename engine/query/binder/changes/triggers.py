@@ -51,7 +51,9 @@ def bound_condition(dictionary: Dictionary, relation: Table | View, text: str) -
         scope.add(source)
     context.next_rel = NEW_REL + 1
     return collate_statement(
-        context, ExpressionBinder(context, scope, QueryBinder(context), "WHEN").condition(selected(parsed))
+        context,
+        ExpressionBinder(context, scope, QueryBinder(context), "WHEN").condition(selected(parsed)),
+        rows={OLD_REL: table, NEW_REL: table},
     )
 
 

@@ -111,8 +111,8 @@ class Grouping:
         grouped = {
             (k.rel, k.index) for i, k in enumerate(self.keys) if isinstance(k, Column) and i not in self.partial_keys
         }
-        if source.table is not None and source.table.primary_key is not None:
-            positions = source.table.key_positions
+        if source.table is not None and (key := source.table.declared_primary_key) and not key.deferrable:
+            positions = source.table.column_positions(key.columns)
             if all((source.rel, p) in grouped for p in positions):
                 self.keys.append(column)
                 return Column(column.type, column.nullable, self.rel, len(self.keys) - 1, column.name)

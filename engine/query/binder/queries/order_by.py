@@ -16,7 +16,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.collations import is_icu
+from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.sql_types import TEXT
 
 
@@ -45,7 +45,7 @@ class OrderBinder:
         keys = []
         for item in order:
             node = item.value
-            if isinstance(node, syntax.Collate) and not is_icu(node.name):
+            if isinstance(node, syntax.Collate) and node.name in CODE_POINT_COLLATIONS:
                 node = node.operand
             place = position(self.context, node, len(columns), "ORDER BY")
             if place is None and isinstance(node, syntax.ColumnRef) and len(node.parts) == 1:

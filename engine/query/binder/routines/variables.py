@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.ir.expressions import Call, Expr, Param
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
-from exdbsql.engine.query.semantics.collation_derivation import with_collation
+from exdbsql.engine.query.semantics.collation_derivation import with_collation, with_implicit_collation
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
@@ -48,6 +48,8 @@ def column_or_variable(scope: Scope, node: syntax.ColumnRef | syntax.Star, bind_
         raise context.error(node, message, sqlstate.UNDEFINED_COLUMN)
     if count == len(node.parts):
         value = context.variable(variable)
+        if variable.collation and (count > 1 or variable.collation in context.dictionary.collations):
+            return with_implicit_collation(value, variable.collation)
         return value if variable.collation is None else with_collation(context, value, variable.collation)
     return context.variable_fields(variable)[fields.index(node.parts[-1])][1]
 

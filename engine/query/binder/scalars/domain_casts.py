@@ -5,6 +5,7 @@ from typing import Any
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
 from exdbsql.engine.query.ir.plan import rewrite
+from exdbsql.engine.query.semantics.collation_derivation import with_implicit_collation
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import IntegrityError
@@ -16,7 +17,8 @@ from exdbsql.schema.types.sql_types import TEXT
 
 def checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:
     """`value`, which has the base type, as an expression that fails if the domain does not allow it."""
-    return evaluated_once(value, partial(_checked, dictionary, domain))
+    made = evaluated_once(value, partial(_checked, dictionary, domain))
+    return made if domain.collation is None else with_implicit_collation(made, domain.collation)
 
 
 def _checked(dictionary: Dictionary, domain: Domain, value: Expr) -> Expr:

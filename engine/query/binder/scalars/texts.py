@@ -12,12 +12,13 @@ from exdbsql.engine.query.library.similar_patterns import like_escape, similar_t
 from exdbsql.engine.query.runtime import text as runtime
 from exdbsql.engine.query.runtime.regular_expressions import regexp_ilike, regexp_like
 from exdbsql.engine.query.semantics import extension_operators, operators
-from exdbsql.engine.query.semantics.collation_derivation import with_collation
+from exdbsql.engine.query.semantics.collation_derivation import stored_collation, with_collation
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import overridable
+from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.collations import is_collation, is_icu
+from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.sql_types import BOOLEAN, BYTEA, INET, TEXT, array_of
 
 if TYPE_CHECKING:
@@ -109,12 +110,14 @@ def match_quantified(context: StatementContext, node: syntax.Quantified, left: E
 
 def collate(binder: ExpressionBinder, node: syntax.Collate) -> Expr:
     """``operand COLLATE name``."""
-    context, name = binder.context, node.name
-    if not is_collation(name):
-        raise context.unsupported(node, f'the collation "{name}"')
+    context = binder.context
+    try:
+        name = stored_collation(context.names, node.parts)
+    except DatabaseError as error:
+        context.located(error, node)
     operand = binder.bind(node.operand)
     if extension_operators.as_text(operand) is not operand:  # Its type has its own order, by code points.
-        if is_icu(name):
+        if name not in CODE_POINT_COLLATIONS:
             raise context.unsupported(node, f'the collation "{name}" for the type {operand.type}')
         return operand
     return with_collation(context, text_argument(context, node, operand, "COLLATE", padded=True), name)

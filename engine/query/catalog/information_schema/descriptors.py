@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.catalog.source import CatalogSource, row
 from exdbsql.engine.query.catalog.types import type_row
+from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -46,8 +47,11 @@ def type_descriptor(source: CatalogSource, t: SqlType, collation: str | None, pr
     """`type_identity`, with the length, precision and collation."""
     found = type_identity(source, source.oid_of.type(t), prefix)
     name = found["data_type"]
-    if collation not in (None, "default"):
-        found |= named("collation", (source.database, "pg_catalog", collation))
+    if collation and collation != "default":
+        found |= named(
+            "collation",
+            (source.database, "pg_catalog", collation) if is_collation(collation) else source.full_name(collation),
+        )
     if name in BITS:
         found |= row(numeric_precision=BITS[name], numeric_precision_radix=2, numeric_scale=0 if t.is_integer else None)
     elif name == "numeric":

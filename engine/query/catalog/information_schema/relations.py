@@ -19,6 +19,7 @@ from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Column, Sequence
+from exdbsql.schema.types.sql_types import SqlType
 
 
 def standard_relations(source: CatalogSource) -> list[str]:
@@ -69,8 +70,8 @@ def _columns_of(source: CatalogSource, name: str) -> NamedRows:
         text = text and source.expression_sql(text, table)
         yield row(
             **relation, column_name=column.name, ordinal_position=position, column_default=column.default and text,
-            is_nullable=yes(not is_required(table, column)), **type_descriptor(source, column.type, column.collation),
-            **(named("domain", source.full_name(column.domain.name)) if column.domain else {}),
+            is_nullable=yes(not is_required(table, column)), **type_descriptor(source, _shown_type(column), column.collation),
+            **(named("domain", source.full_name(column.domain.name)) if column.domain and not column.domain.is_array else {}),
             dtd_identifier=str(position), is_self_referencing="NO", **_identity(column, owned.get((name, column.name))),
             is_generated="ALWAYS" if column.generated else "NEVER", generation_expression=column.generated and text,
             is_updatable=yes(table or "UPDATE" in source.accepted_changes(name, position)),
@@ -95,11 +96,22 @@ def column_column_usage(source: CatalogSource) -> Rows:
                 yield *source.full_name(name), used, column.name
 
 
+def _shown_type(column: Column) -> SqlType:
+    """One level of domain is replaced by its base."""
+    return (
+        column.type
+        if column.domain is None
+        else column.domain
+        if column.domain.is_array
+        else column.domain.declared_base
+    )
+
+
 def column_domain_usage(source: CatalogSource) -> Rows:
     """The columns that have one of the role's domains."""
     for name in standard_relations(source):
         for column in source.columns(name):
-            if column.domain and owns(source, column.domain.name):
+            if column.domain and not column.domain.is_array and owns(source, column.domain.name):
                 yield *source.full_name(column.domain.name), *source.full_name(name), column.name
 
 

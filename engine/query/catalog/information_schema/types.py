@@ -40,7 +40,7 @@ def domains(source: CatalogSource) -> NamedRows:
     """The domains."""
     for name, domain in source.domains.items():
         if sees(source, name):
-            base = type_descriptor(source, domain.base, None)
+            base = type_descriptor(source, domain.declared_base, domain.collation)
             if domain.base.is_array:  # Only this view does not say ARRAY.
                 base["data_type"] = domain.base.name if base["udt_schema"] == "pg_catalog" else "USER-DEFINED"
             yield row(

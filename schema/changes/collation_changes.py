@@ -1,0 +1,150 @@
+"""Keeps tables, indexes, domains and stored texts consistent with the user-defined collations that they name."""
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.changes.composite_changes import refreshed
+from exdbsql.schema.changes.routine_drops import require_unused, without_uses
+from exdbsql.schema.changes.routine_uses import Use, entries_with
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.collate_clauses import collate_clauses, declared_collations, with_clauses, with_declared
+from exdbsql.schema.model.expressions import referenced_columns
+from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
+from exdbsql.schema.model.schema_objects import Collation
+from exdbsql.schema.model.stored_texts import texts_of, with_texts
+from exdbsql.schema.model.table import ORDERED_METHODS, IndexColumn, IndexDef, Table, TableKind
+from exdbsql.schema.types.collations import ICU_SUFFIX, is_collation, is_icu, is_libc_locale, missing_collation
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def copied(dictionary: "Dictionary", source: str, name: str) -> Collation:
+    """The result of CREATE COLLATION ... FROM."""
+    if source in dictionary.collations:
+        return dictionary.collations[source]._replace(name=name, comment=None)
+    if is_icu(source):
+        return Collation(name, "icu", source.removesuffix(ICU_SUFFIX))
+    if source == "default":
+        raise ProgrammingError('collation "default" cannot be copied', sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+    if not is_libc_locale(locale := "C" if source == "ucs_basic" else source):
+        raise missing_collation(source)
+    return Collation(name, "libc", locale, locale)
+
+
+def with_renamed_uses(dictionary: "Dictionary", name: str, new_name: str) -> "Dictionary":
+    """The dictionary in which the users of a collation have its new stored name."""
+
+    def renamed(one: str) -> str:
+        return new_name if one == name else one
+
+    entries = {}
+    for part, key, value in entries_with(dictionary, ("collations", name)):
+        value = with_texts(part, value, lambda stored: with_clauses(stored.text, lambda one: quote_name(renamed(one))))
+        entries[part, key] = with_declared(part, value, renamed)
+    made = dictionary.changed(**with_entries(dictionary, entries))
+    return refreshed(dictionary, made, [key for part, key in entries if part == "types"], {}, drops=False)
+
+
+def collation_uses(dictionary: "Dictionary", name: str) -> Iterator[Use]:
+    """The objects that name a collation. A column is given like a generated one, and a domain like its default."""
+    for part, _, value in entries_with(dictionary, ("collations", name)):
+        for text in texts_of(part, value):
+            if any(parts[-1] == name for parts, _, _ in collate_clauses(text.text)):
+                yield Use(text.owner, text.place, text.member)
+        if part == "tables":
+            yield from (Use(value, "generated", one.name) for one in value.columns if one.collation == name)
+        elif name in declared_collations(part, value):
+            yield Use(value, "index" if part == "indexes" else "domain default")
+
+
+def without_users(dictionary: "Dictionary", name: str, *, cascade: bool) -> "Dictionary":
+    """The dictionary without what depends on a collation. Raises 2BP01 unless `cascade` allows that."""
+    uses = list(collation_uses(dictionary, name))
+    if not cascade:
+        require_unused(dictionary, {f"collation {name}": uses})
+    return without_uses(dictionary, uses)
+
+
+def with_key_rules(before: "Dictionary", made: "Dictionary") -> "Dictionary":
+    """`made`, in which each changed column and index knows its nondeterministic collation. All collations must exist."""
+    tables = set()
+    for part, key, _, new in changed_entries(parts_of(before), parts_of(made)):
+        for name in () if new is None else declared_collations(part, new):
+            if name not in made.collations:
+                raise missing_collation(name)
+        if (
+            new is not None
+            and part in ("tables", "indexes")
+            and (made.collations or getattr(new, "partition_key", None))
+        ):
+            tables.add(key if part == "tables" else new.table)
+    for name in sorted(tables):
+        table = _keyed_table(made, made.tables[name])
+        if table != made.tables[name]:
+            made = replace(made, tables=made.tables.set(name, table))
+        for index in made.indexes_of(name):
+            if (keyed := _keyed_index(made, table, index)) != index:
+                made = replace(made, indexes=made.indexes.set(index.name, keyed))
+    for name in sorted(tables):
+        _check_table(made, made.tables[name])
+    return made
+
+
+def _key_rule(dictionary: "Dictionary", collation: str | None) -> str | None:
+    found = dictionary.collations.get(collation or "")
+    return None if found is None or found.is_deterministic else found.rule
+
+
+def _keyed_table(dictionary: "Dictionary", table: Table) -> Table:
+    """Rows are stored under their exact primary key. One with a `key_rule` therefore moves to `Table.uniques`."""
+    columns = tuple(replace(one, key_rule=_key_rule(dictionary, one.collation)) for one in table.columns)
+    table, key = replace(table, columns=columns), table.declared_primary_key
+    if key is None or key.deferrable or table.has_key_rule(key.columns) == key.is_primary:
+        return table
+    if key.is_primary:
+        uniques = tuple(one for one in table.uniques if one != key)
+        return replace(table, primary_key=replace(key, is_primary=False), uniques=uniques)
+    if table.kind is TableKind.DISTRIBUTED:
+        raise _refused("the primary key of a DISTRIBUTED table")
+    columns = tuple(replace(one, not_null=one.not_null or one.name in key.columns) for one in columns)
+    return replace(table, columns=columns, primary_key=None, uniques=(replace(key, is_primary=True), *table.uniques))
+
+
+def _keyed_index(dictionary: "Dictionary", table: Table, index: IndexDef) -> IndexDef:
+    def keyed(part: IndexColumn) -> IndexColumn:
+        inherits = table.has_key_rule(referenced_columns(part.expression) if part.expression else [part.name])
+        if part.inert_collation and inherits:
+            part = replace(part, collation=part.inert_collation, inert_collation=None)
+        column = None if part.expression else table.column(part.name)
+        if column and part.collation and not (column.type.element or column.type).is_text:
+            message = f"collations are not supported by type {column.type}"
+            raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
+        rule = _key_rule(dictionary, part.collation or (column.collation if column else None))
+        if (rule or (inherits and not part.collation)) and (index.exclusion or index.method not in ORDERED_METHODS):
+            raise _refused("an exclusion constraint" if index.exclusion else f"a {index.method} index")
+        if rule and (part.operator_class or "").endswith("pattern_ops"):
+            raise _refused(f'operator class "{part.operator_class}"')
+        return replace(part, key_rule=rule)
+
+    return replace(index, columns=tuple(map(keyed, index.columns)))
+
+
+def _check_table(dictionary: "Dictionary", table: Table) -> None:
+    for child, key in (*((table, one) for one in table.foreign_keys), *dictionary.referencing(table.name)):
+        if child.has_key_rule(key.columns) or dictionary.tables[key.parent].has_key_rule(key.parent_columns):
+            raise _refused("a foreign key")
+    for part in table.partition_key.parts if table.partition_key else ():
+        names = referenced_columns(part.expression) if part.expression else [part.name]
+        used = [part.collation, *(one.collation for one in table.columns if one.name in names)]
+        if not all(map(is_collation, filter(None, used))) or any(collate_clauses(part.expression or "")):
+            raise NotSupportedError("a user-defined collation in a partition key is not supported")
+    if any(one.deferrable and table.has_key_rule(one.columns) for one in table.uniques):
+        raise _refused("a deferrable key")
+
+
+def _refused(what: str) -> NotSupportedError:
+    return NotSupportedError(f"nondeterministic collations are not supported for {what}")

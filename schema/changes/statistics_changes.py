@@ -1,0 +1,84 @@
+"""Checks new statistics objects, and makes them follow their tables."""
+
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.stored_names import is_temporary_name
+from exdbsql.schema.changes.view_dependencies import resolver
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.changed_objects import changed_tables
+from exdbsql.schema.model.collate_clauses import collate_clauses
+from exdbsql.schema.model.ddl_actions import DropColumn, RenameColumn
+from exdbsql.schema.model.expressions import check_expression, referenced_columns, with_renamed_columns
+from exdbsql.schema.model.parts import Entry, with_entries
+from exdbsql.schema.model.references import code_references
+from exdbsql.schema.model.schema_objects import ExtendedStatistics
+from exdbsql.schema.model.stored_texts import StoredText
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.parse import parse_expression
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+_MAX_KEYS: Final = 8
+
+
+def key_column(key: str) -> str | None:
+    """The name of the column, unless a key is an expression."""
+    node = parse_expression(key)
+    return node.parts[-1] if isinstance(node, nodes.ColumnRef) else None
+
+
+def check_statistics(dictionary: "Dictionary", made: ExtendedStatistics, role: str) -> None:
+    """Raise an error unless a role may create this object."""
+    if is_temporary_name(made.table):
+        raise NotSupportedError("statistics on a temporary table are not supported")
+    if made.table in dictionary.relation_names() and made.table not in dictionary.tables:
+        message = f'cannot define statistics for relation "{made.table}"'
+        raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    table = dictionary.table(made.table)
+    dictionary.access.require_owner(role, ObjectKey("table", table.name))
+    if len(made.keys) > _MAX_KEYS:
+        message = f"cannot have more than {_MAX_KEYS} columns in statistics"
+        raise ProgrammingError(message, sqlstate=sqlstate.TOO_MANY_COLUMNS)
+    for key in made.keys:
+        check_expression(key, table.name, table.column_names, "statistics expressions")
+        calls = resolver().called_routines(StoredText(key, "check", table), dictionary)
+        if calls or code_references(key) or any(collate_clauses(key)):
+            raise NotSupportedError("a user-defined object in the expression of a statistics object is not supported")
+        if (name := key_column(key)) and not table.column(name).type.has_order:
+            raise NotSupportedError(f'column "{name}" cannot be used in statistics because its type has no order')
+    if len(made.keys) == 1 and key_column(made.keys[0]):
+        message = "extended statistics require at least 2 columns"
+        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+    if len(made.keys) == 1 and made.kinds:
+        raise NotSupportedError(
+            "when building statistics on a single expression, statistics kinds may not be specified"
+        )
+    if len(set(made.keys)) < len(made.keys):
+        raise ProgrammingError(
+            "duplicate column or expression in statistics definition", sqlstate=sqlstate.DUPLICATE_COLUMN
+        )
+
+
+def with_current_statistics(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
+    """`made`, whose statistics objects follow renames. An object is dropped with its table or any of its columns."""
+    entries: dict[Entry, Any] = {}
+    for old, new in changed_tables(before, made) if made.statistics else ():
+        if old is None:
+            continue
+        is_target = isinstance(statement, ddl.AlterTable) and statement.name == old.name
+        actions = statement.actions if isinstance(statement, ddl.AlterTable) and is_target else ()
+        renames = {one.name: one.new_name for one in actions if isinstance(one, RenameColumn)}
+        kept = set(new.column_names if new else ()) - {one.name for one in actions if isinstance(one, DropColumn)}
+        for name in made.structure.keys(("columns", old.name), "statistics"):
+            one = made.statistics[name]
+            keys = tuple(with_renamed_columns(key, renames) for key in one.keys)
+            if new is None or not all(kept.issuperset(referenced_columns(key)) for key in keys):
+                entries |= {("statistics", name): None, ("objects", ObjectKey("statistics", name)): None}
+            elif (new.name, keys) != (one.table, one.keys):
+                entries["statistics", name] = one._replace(table=new.name, keys=keys)
+    return replace(made, **with_entries(made, entries)) if entries else made

@@ -1,0 +1,130 @@
+"""Parses the statements on collations and statistics objects."""
+
+from typing import Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import bare_name, sibling_name, split_name, stored_name
+from exdbsql.schema.base.tokens import TokenKind
+from exdbsql.schema.ddl.comments import read_comment_text
+from exdbsql.schema.ddl.indexes import read_key_expression
+from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.storage import read_collation_name
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.canonical import canonical_text
+from exdbsql.schema.model.schema_objects import PARTS, STATISTICS_KINDS, Collation, ExtendedStatistics
+from exdbsql.schema.types.collations import is_libc_locale
+from exdbsql.schema.types.sql_types import BOOLEAN
+from exdbsql.schema.types.token_reader import TokenReader
+
+_OPTIONS: Final = ("provider", "locale", "lc_collate", "lc_ctype", "deterministic", "version", "rules")
+_MAX_TARGET: Final = 10_000
+
+
+def read_object_statement(reader: TokenReader) -> ddl.DdlStatement | None:
+    """The next statement if it is one of this module's. Otherwise nothing is consumed."""
+    for kind, part in PARTS.items():
+        if reader.accept("create", kind):
+            if_not_exists, name = read_if_not_exists(reader), reader.entry_name(part, new=True)
+            made = _read_collation(reader, name) if kind == "collation" else _read_statistics(reader, name)
+            return ddl.CreateObject(kind, made, if_not_exists)
+        if reader.accept("alter", kind):
+            if_exists, name = read_if_exists(reader), reader.entry_name(part)
+            return ddl.AlterObject(kind, name, _read_change(reader, kind, name), if_exists)
+        if reader.accept("comment", "on", kind):
+            return ddl.AlterObject(kind, reader.entry_name(part), {"comment": read_comment_text(reader)})
+        if reader.accept("drop", kind):
+            if_exists, names = read_if_exists(reader), [reader.entry_name(part)]
+            while reader.accept_symbol(","):
+                names.append(reader.entry_name(part))
+            return ddl.DropObject(
+                kind, tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade")
+            )
+    return None
+
+
+def _read_change(reader: TokenReader, kind: str, name: str) -> dict[str, object]:
+    if reader.accept("rename", "to"):
+        return {"name": sibling_name(name, reader.name("a new name"))}
+    if reader.accept("set", "schema"):
+        database, _, schema = split_name(reader.schema_name())
+        moved = stored_name(database, schema, bare_name(name))
+        return {} if moved == name else {"name": moved}
+    if kind == "collation":  # No version is recorded, because indexes follow the library by themselves.
+        reader.expect("refresh", "version")
+        return {}
+    reader.expect("set", "statistics")
+    if (target := reader.integer("a statistics target")) < -1:
+        raise ProgrammingError(f"statistics target {target} is too low", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+    return {"target": min(target, _MAX_TARGET)}
+
+
+def _invalid(message: str) -> ProgrammingError:
+    return ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
+
+
+def _read_collation(reader: TokenReader, name: str) -> Collation:
+    if reader.accept("from"):
+        return Collation(name, "", read_collation_name(reader))
+    options = _read_options(reader)
+    provider, is_deterministic = (
+        options.get("provider", "libc").lower(),
+        BOOLEAN.parse(options.get("deterministic", "t")),
+    )
+    if "rules" in options or provider == "builtin":
+        raise reader.not_supported("a collation with RULES" if "rules" in options else "the provider builtin")
+    if provider not in ("icu", "libc"):
+        raise _invalid(f"unrecognized collation provider: {provider}")
+    if "locale" in options and options.keys() & {"lc_collate", "lc_ctype"}:
+        raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
+    locales = []
+    for option in ("locale",) if provider == "icu" else ("lc_collate", "lc_ctype"):
+        if (locale := options.get(option, options.get("locale"))) is None:
+            raise _invalid(f'parameter "{option}" must be specified')
+        if not (locale.isascii() and len(locale) < 150) or (provider == "libc" and not is_libc_locale(locale)):
+            raise ProgrammingError(f'could not create locale "{locale}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        locales.append(locale)
+    if provider == "libc" and not is_deterministic:
+        raise reader.not_supported("a nondeterministic collation with the provider libc")
+    return Collation(name, provider, locales[0], "".join(locales[1:]), is_deterministic)
+
+
+def _read_options(reader: TokenReader) -> dict[str, str]:
+    reader.expect_symbol("(")
+    options: dict[str, str] = {}
+    while not options or reader.accept_symbol(","):
+        name = reader.name("an attribute")
+        if name not in _OPTIONS or name in options:
+            problem = "is given twice" if name in options else "not recognized"
+            raise ProgrammingError(f'collation attribute "{name}" {problem}', sqlstate=sqlstate.SYNTAX_ERROR)
+        if name == "deterministic" and not reader.next_is_symbol("="):
+            options[name] = "true"
+            continue
+        reader.expect_symbol("=")
+        if (token := reader.peek()) is None or token.kind is TokenKind.SYMBOL:
+            raise reader.syntax_error(expected="a value")
+        options[name] = reader.take().value
+    reader.expect_symbol(")")
+    return options
+
+
+def _read_statistics(reader: TokenReader, name: str) -> ExtendedStatistics:
+    kinds, keys = set[str](), list[str]()
+    if reader.accept_symbol("("):
+        while not kinds or reader.accept_symbol(","):
+            kinds.add(kind := reader.name("a statistics kind"))
+            if kind not in STATISTICS_KINDS:
+                raise ProgrammingError(f'unrecognized statistics kind "{kind}"', sqlstate=sqlstate.SYNTAX_ERROR)
+        reader.expect_symbol(")")
+    reader.expect("on")
+    while not keys or reader.accept_symbol(","):
+        keys.append(
+            read_key_expression(reader, "", "statistics expressions")
+            or canonical_text(quote_name(reader.name("a column")))
+        )
+    reader.expect("from")
+    table = read_relation_name(reader)
+    if reader.peek() is not None:
+        raise reader.not_supported("anything but one table after FROM in CREATE STATISTICS")
+    return ExtendedStatistics(name, table, tuple(keys), tuple(kind for kind in STATISTICS_KINDS if kind in kinds))
