@@ -18,6 +18,8 @@ from exdbsql.schema.model.ddl_statements import (
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Column, IndexDef, Table
+from exdbsql.schema.types.nested_types import converts_to
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 
 
@@ -43,6 +45,8 @@ def _continues(old: SqlType, new: SqlType) -> bool:
     """
     if old.element is not None and new.element is not None:
         return _continues(old.element, new.element)
+    if isinstance(old, RangeType):
+        return converts_to(old, new)
     labels = old.labels
     return labels is not None and new.labels is not None and new.labels[: len(labels)] == labels
 

@@ -33,6 +33,7 @@ from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.ddl.parser import is_ddl
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
 from exdbsql.schema.model.row_types import row_type
+from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import CHAR, REAL, TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
@@ -277,7 +278,7 @@ def _declared_type(oid: int, session: Session) -> SqlType:
     names = session.names
     rows = (row_type(table) for table in names.dictionary.tables.values() if names.in_database(table.name))
     for element in chain(names.types.values(), rows):
-        for kind in (element, array_of(element)):
+        for kind in (element,) if base_and_domain(element)[0].is_array else (element, array_of(element)):
             if session.dictionary.oid_of.type(kind) == oid:
                 return kind
     raise ProgrammingError(f"type with OID {oid} does not exist", sqlstate=states.UNDEFINED_OBJECT)

@@ -42,6 +42,7 @@ from exdbsql.replication.detachment import Detachment, KeptTables
 from exdbsql.replication.discarded_rows import DiscardedRows, saved_scripts
 from exdbsql.replication.in_doubt_reads import reads_to_wire
 from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
+from exdbsql.replication.level_3_forms import level_3_forms
 from exdbsql.replication.logged_sequences import LoggedSequences
 from exdbsql.replication.node_interface import Node
 from exdbsql.replication.node_local_writes import with_local_writes
@@ -531,6 +532,8 @@ class Replication:
             self.node.require_level(LEVEL_3_DDL, without_prefixes(described_entry(*entries[0])))
         if catalog is not None and sets_write_options(catalog.base, catalog.dictionary):
             self.node.require_level(LEVEL_3_DDL, "a check option or a default of a view")
+        for form in level_3_forms(catalog.base, catalog.dictionary) if catalog is not None else ():
+            self.node.require_level(LEVEL_3_DDL, without_prefixes(form))
         self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
 
     def prefer_level(self, level: int) -> None:

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes import routine_changes, trigger_changes
 from exdbsql.schema.changes.alter_changes import alter_table
@@ -32,6 +33,7 @@ from exdbsql.schema.changes.ownership import authorize_ddl, with_owners
 from exdbsql.schema.changes.partition_statements import partition_steps, with_followed_partitions
 from exdbsql.schema.changes.policy_changes import POLICY_CHANGES
 from exdbsql.schema.changes.privilege_changes import change_access
+from exdbsql.schema.changes.range_changes import with_multiranges, without_constructors
 from exdbsql.schema.changes.routine_followers import with_followers
 from exdbsql.schema.changes.schema_objects import OBJECT_CHANGES
 from exdbsql.schema.changes.statistics_changes import with_current_statistics
@@ -128,6 +130,9 @@ def _applied(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     if (steps := partition_steps(dictionary, stmt)) is not None:
         return steps.dictionary
     authorize_ddl(dictionary, stmt)
+    if type(stmt) is DropType and dictionary.routines:
+        stmt = replace(stmt, names=with_multiranges(dictionary, stmt.names))
+        dictionary = without_constructors(dictionary, stmt.names, cascade=stmt.cascade)
     made = with_materialized_views(_CHANGES[type(stmt)], dictionary, stmt)
     if made is dictionary:
         return made

@@ -55,7 +55,9 @@ def collation_uses(dictionary: "Dictionary", name: str) -> Iterator[Use]:
         for text in texts_of(part, value):
             if any(parts[-1] == name for parts, _, _ in collate_clauses(text.text)):
                 yield Use(text.owner, text.place, text.member)
-        if part == "tables":
+        if part == "tables" and value.query is not None:
+            yield Use(value, "query")
+        elif part == "tables":
             yield from (Use(value, "generated", one.name) for one in value.columns if one.collation == name)
         elif name in declared_collations(part, value):
             yield Use(value, "index" if part == "indexes" else "domain default")

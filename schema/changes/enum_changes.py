@@ -31,6 +31,7 @@ from exdbsql.schema.model.row_types import find_type
 from exdbsql.schema.model.table import Column
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.enum_types import check_labels
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
 
 if TYPE_CHECKING:
@@ -140,9 +141,10 @@ def _with_type(dictionary: "Dictionary", old: SqlType, made: SqlType, renamed: R
         dictionary = with_renamed_constants(dictionary, old.name, made.name, is_type=True)
     tables = [dictionary.tables[name] for name in tables_with_type(dictionary, old.name)]
     changed = [replace(one, columns=tuple(map(column, one.columns))) for one in tables]
+    types = [made, made.partner] if isinstance(made, RangeType) else [made]
     kinds = ("TYPE", "COLUMN") if old.is_composite else ("TYPE",)
     return dictionary.changed(
-        types=dictionary.types.edited([(made.name, made)], {old.name} - {made.name}),
+        types=dictionary.types.edited([(one.name, one) for one in types], {old.name} - {made.name}),
         tables=dictionary.tables.updated((new.name, new) for new in changed if new != dictionary.tables[new.name]),
         comments=renamed_comments(dictionary, old.name, made.name, *kinds),
     )

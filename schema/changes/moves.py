@@ -21,6 +21,7 @@ from exdbsql.schema.model.table_rules import require_new_relation, with_constrai
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.nested_types import is_user_defined, with_parts
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType, array_of
 
 if TYPE_CHECKING:
@@ -105,6 +106,8 @@ class _Move:
             return one
         if one.element is not None:
             return array_of(self.type(one.element))
+        if isinstance(one, RangeType):
+            one = replace(one, partner_name=self.name(one.partner_name, "type"))
         is_row_type = isinstance(one, Composite) and one.source != "type"
         name = row_type_name(self.name(relation_of(one.name))) if is_row_type else self.name(one.name, "type")
         made: SqlType = with_texts("types", one, lambda stored: self._text(one.name, stored.text))

@@ -8,6 +8,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes.cascades import without_defaults_from, without_uses_of_type
 from exdbsql.schema.changes.object_renames import rename_sequence
+from exdbsql.schema.changes.range_changes import with_range_members
 from exdbsql.schema.changes.table_changes import dependent_views, release_sequences, views_reading
 from exdbsql.schema.changes.type_rules import (
     check_composite,
@@ -36,6 +37,7 @@ from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.sequences import altered_sequence, made_sequence
 from exdbsql.schema.model.table import CommentKey, Sequence
 from exdbsql.schema.model.table_rules import require_new_relation
+from exdbsql.schema.types.range_types import RangeType
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -48,7 +50,8 @@ def create_type(dictionary: "Dictionary", stmt: CreateType) -> "Dictionary":
     check_composite(made, dictionary)
     if made.is_composite:
         require_new_relation(made.name, dictionary.relation_names())
-    return dictionary.changed(types=dictionary.types.set(made.name, made))
+    dictionary = dictionary.changed(types=dictionary.types.set(made.name, made))
+    return with_range_members(dictionary, made, stmt.role) if isinstance(made, RangeType) else dictionary
 
 
 def drop_types(dictionary: "Dictionary", stmt: DropType) -> "Dictionary":

@@ -68,6 +68,7 @@ def create_routine(dictionary: "Dictionary", statement: ddl.CreateRoutine) -> "D
         if not statement.or_replace:
             raise duplicate_function(old)
         access.require_owner(role, old.key)
+        _refuse_constructor(old)
         check_replacement(old, routine)
         return with_routines(dictionary, {old: replace(routine, comment=old.comment)})
     if (acl := new_acl(access, routine.key, role)) != INITIAL_ACCESS.acl(routine.key):
@@ -82,7 +83,14 @@ def _owned(dictionary: "Dictionary", name: RoutineName, role: str, *, or_schema:
     access.require(role, schema_key(routine.name), "USAGE")
     if not (or_schema and access.owns(role, schema_key(routine.name))):
         access.require_owner(role, routine.key)
+    _refuse_constructor(routine)
     return routine
+
+
+def _refuse_constructor(routine: Routine) -> None:
+    if routine.is_constructor:
+        message = f"cannot change or drop function {routine} because type {shown_type(routine.result)} requires it"
+        raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
 
 
 def _refuse_aggregate(routine: Routine, hint: str | None = None) -> None:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name
+from exdbsql.schema.changes.composite_changes import refreshed
 from exdbsql.schema.changes.routine_entries import with_routines
 from exdbsql.schema.changes.routine_uses import Use, call_name, called, database_of, described, entries_with
 from exdbsql.schema.changes.view_dependencies import resolver
@@ -17,7 +18,7 @@ from exdbsql.schema.model.dependencies import routine_constant_term
 from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.references import code_references, references_in, replaced
-from exdbsql.schema.model.routine_lookup import support_functions
+from exdbsql.schema.model.routine_lookup import difference_function, support_functions
 from exdbsql.schema.model.routine_types import user_type_name, user_type_text
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import STORED_PATH, Names, SearchPath
@@ -72,6 +73,9 @@ def with_renamed_routines(dictionary: "Dictionary", renamed: Mapping[Routine, st
         made = with_values(made, part, key, with_texts(part, view, partial(_with_constants, dictionary, renamed)))
     trigger_functions = {one.name: name for one, name in renamed.items() if not one.inputs}
     for part, key, value in entries_with(made, *(("routine", name) for name in names)):
+        if part == "types" and (function := difference_function(dictionary, value)) and function in renamed:
+            changed = made.changed(types=made.types.set(key, replace(value, difference=renamed[function])))
+            made = refreshed(made, changed, [key], {}, drops=False)
         if part == "triggers":
             value = tuple(replace(one, function=trigger_functions.get(one.function, one.function)) for one in value)
         elif part == "routines":

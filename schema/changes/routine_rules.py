@@ -59,7 +59,7 @@ def _completed_operator(routine: Routine, options: Operation, dictionary: "Dicti
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_FUNCTION)
     if function is not None and (function.is_temporary or function.returns_set):
         raise NotSupportedError("an operator with a temporary or set-returning function is not supported")
-    result = function.result if function else _support_result(dictionary, None, name, types)
+    result = function.result if function else support_result(dictionary, None, name, types)
     has_join_options = options.join or options.hashes or options.merges
     if len(types) == 1 and (options.commutator or has_join_options):
         raise invalid("only binary operators can have COMMUTATOR, JOIN, HASHES or MERGES")
@@ -78,7 +78,7 @@ def _completed_aggregate(routine: Routine, options: Aggregation, dictionary: "Di
     functions = support_functions(dictionary, routine)
     results = {}
     for field, (name, types) in support_calls(routine).items():
-        results[field] = _support_result(dictionary, functions.get(field), name, types)
+        results[field] = support_result(dictionary, functions.get(field), name, types)
         if field != "final" and results[field] != state and state not in POLYMORPHIC:
             message = f"return type of {field} function {bare_name(name)} is not {shown_type(state)}"
             raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
@@ -95,7 +95,7 @@ def _completed_aggregate(routine: Routine, options: Aggregation, dictionary: "Di
     return replace(routine, result=results.get("final", state))
 
 
-def _support_result(dictionary: "Dictionary", function: Routine | None, name: str, types: tuple[str, ...]) -> str:
+def support_result(dictionary: "Dictionary", function: Routine | None, name: str, types: tuple[str, ...]) -> str:
     """The result type of a function of an aggregate. `function` is None for a built-in one."""
     if function is not None and function.returns_set:
         raise ProgrammingError(f"function {function} returns a set", sqlstate=sqlstate.DATATYPE_MISMATCH)

@@ -11,7 +11,7 @@ from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.policies import Policy
-from exdbsql.schema.model.routine_lookup import support_functions
+from exdbsql.schema.model.routine_lookup import difference_function, support_functions
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.stored_calls import Call, calls_in
 from exdbsql.schema.model.stored_texts import StoredText, texts_of
@@ -96,6 +96,8 @@ def uses_of(dictionary: "Dictionary", routine: Routine) -> Iterator[Use]:
     for part, _, value in entries_with(dictionary, ("routine", routine.name)):
         if part == "triggers" and not routine.inputs:
             yield from (Use(one) for one in value if one.function == routine.name)
+        if part == "types" and difference_function(dictionary, value) == routine:
+            yield Use(value.range, "domain default")
         if part == "routines":
             yield from (Use(one) for one in value if routine in support_functions(dictionary, one).values())
         for text in texts_of(part, value):

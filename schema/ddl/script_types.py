@@ -8,6 +8,7 @@ from exdbsql.schema.changes.namespace_changes import moved_types
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.row_types import relation_of, row_type
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 
 
@@ -39,6 +40,8 @@ class ScriptTypes(Mapping[str, SqlType]):
         match stmt:
             case ddl.CreateType(made) | ddl.AlterDomain(_, made):
                 self._own[made.name] = made
+                if isinstance(made, RangeType):
+                    self._own[made.partner_name] = made.partner
             case ddl.CreateTable(table) if table.name not in self:
                 self._own[table.name] = row_type(table)
             case ddl.AlterType(name, action) if name in self:

@@ -1,10 +1,11 @@
-"""Parses CREATE TYPE and ALTER TYPE. Range and base types are not supported."""
+"""Parses CREATE TYPE and ALTER TYPE. Base types are not supported."""
 
 from typing import Final
 
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.changes.type_rules import require_new_type
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.ranges import read_range
 from exdbsql.schema.ddl.storage import read_collation
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
@@ -37,10 +38,10 @@ def read_create_type(reader: TokenReader) -> CreateType:
     following = reader.peek(1)
     if following is not None and following.is_symbol("(") and reader.accept("as"):
         return CreateType(composite_type(name, _read_attributes(reader)))
-    if reader.next_is("as", "range"):
-        raise reader.not_supported("CREATE TYPE ... AS RANGE")
+    if reader.accept("as", "range"):
+        return CreateType(read_range(reader, name))
     if not reader.next_is("as", "enum"):
-        raise reader.not_supported("a type other than an enum or a composite type")
+        raise reader.not_supported("a type other than an enum, a range or a composite type")
     reader.accept("as", "enum")
     reader.expect_symbol("(")
     labels: list[str] = []

@@ -55,6 +55,7 @@ from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.nested_types import is_user_defined, parts_of, user_types
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 
 _SIGNS_OF_REFERENCES: Final = ("'", "$", "::", "cast", "CAST")
@@ -87,6 +88,9 @@ def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
             yield from _table_terms(value)
         case "types":
             yield from _type_terms(parts_of(value))
+            if isinstance(value, RangeType):
+                yield "type", value.partner_name
+                yield from [("routine", value.difference)] if value.difference else ()
         case "indexes":
             yield "columns", value.table
         case "views" if ").*" in value.query:
@@ -195,6 +199,8 @@ def _type_terms(declared: Iterable[SqlType]) -> Iterator[Term]:
     for made in (nested for one in declared for nested in user_types(one)):
         is_row_type = isinstance(made, Composite) and made.source != "type"
         yield from ((word, relation_of(made.name)) for word in ("type", "columns")[: 1 + is_row_type])
+        if isinstance(made, RangeType):
+            yield "type", made.partner_name
 
 
 def _routine_terms(routine: Routine) -> Iterator[Term]:

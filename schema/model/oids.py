@@ -17,6 +17,7 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import relation_of
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
@@ -122,7 +123,7 @@ class Oids:
         element = t.element or t
         if isinstance(element, Composite) and element.source != "type":
             return self.row_types(relation_of(element.name))[t.is_array]
-        if element.definition is None:
+        if element.definition is None or isinstance(element, RangeType):
             return self.user_types(element.name)[t.is_array]
         return built_in_type_oid(t.name)
 

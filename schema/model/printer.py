@@ -33,6 +33,7 @@ from exdbsql.schema.model.table import (
 from exdbsql.schema.model.table_rules import default_check_name, has_unique_key
 from exdbsql.schema.types.composite_types import Composite, create_composite_sql
 from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.range_types import RangeType, create_range_sql
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
 
@@ -112,6 +113,8 @@ def create_type_sql(enum: SqlType) -> str:
     """CREATE TYPE or CREATE DOMAIN, without a semicolon."""
     if isinstance(enum, Composite):
         return create_composite_sql(enum)
+    if isinstance(enum, RangeType):
+        return create_range_sql(enum)
     if isinstance(enum, Domain):
         return create_domain_sql(enum)
     return f"CREATE TYPE {quote_name(enum.name)} AS ENUM ({', '.join(map(quote_text, enum.labels or ()))})"

@@ -13,6 +13,8 @@ from exdbsql.schema.model.routine_types import POLYMORPHIC, shown_type, user_typ
 from exdbsql.schema.model.routines import Argument, Routine, RoutineName
 from exdbsql.schema.model.row_types import system_table
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
+from exdbsql.schema.types.range_types import RangeType
+from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
 
 if TYPE_CHECKING:
@@ -88,6 +90,12 @@ def support_functions(dictionary: "Dictionary", routine: Routine) -> dict[str, R
         if fitting:
             found[field] = min(fitting, key=lambda one: one.signature != ", ".join(types))
     return found
+
+
+def difference_function(dictionary: "Dictionary", made: SqlType) -> Routine | None:
+    """The SUBTYPE_DIFF of a range type, if that is a routine."""
+    overloads = dictionary.routines.get(made.difference or "", ()) if isinstance(made, RangeType) else ()
+    return next((one for one in overloads if one.signature == f"{made.subtype}, {made.subtype}"), None)
 
 
 def _fits(argument: Argument, given: str) -> bool:

@@ -19,6 +19,7 @@ from exdbsql.schema.model.routine_printer import (
     unenforced_references_sql,
 )
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.types.range_types import RangeType
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -36,12 +37,18 @@ def with_routines_sql(dictionary: "Dictionary", items: list[Item]) -> list[str]:
     """The statements of the items and of the routines, in an order in which a session accepts them."""
     if not dictionary.routines:
         return [item.sql for item in items]
-    routines = sorted((one for group in dictionary.routines.values() for one in group), key=lambda one: one.key.name)
+    routines = sorted(
+        (one for group in dictionary.routines.values() for one in group if not one.is_constructor),
+        key=lambda one: one.key.name,
+    )
     early = [_without_cycle(dictionary, one) for one in routines]
     everything = [Item(f"{create_routine_sql(one)};", "routines", one.name) for one in early] + items
     places: dict[tuple[bool, str], list[int]] = {}
     for at, item in enumerate(everything):
         places.setdefault((item.part == "routines", item.name), []).append(at)
+        if item.part == "types" and isinstance(made := dictionary.types[item.name], RangeType):
+            for member in ((False, made.partner_name), (True, made.partner_name), (True, made.name)):
+                places.setdefault(member, []).append(at)
 
     def needed(terms: list[Term]) -> set[int]:
         return {at for term in terms if len(term) > 1 for at in places.get((term[0] == "routine", term[1]), ())}

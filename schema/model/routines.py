@@ -142,6 +142,11 @@ class Routine:
         return [self.operation.function] if self.operation else []
 
     @property
+    def is_constructor(self) -> bool:
+        """Whether it belongs to the range or multirange type that it returns."""
+        return self.kind == "function" and self.language == "internal"
+
+    @property
     def key(self) -> ObjectKey:
         """The key of its owner and privileges."""
         return ObjectKey(self.kind, f"{self.name}{SIGNATURE_SEPARATOR}{self.signature}")

@@ -30,6 +30,7 @@ from exdbsql.schema.model.schema_objects import object_sql
 from exdbsql.schema.model.table import ForeignKey, Table, View
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import user_types
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -44,7 +45,9 @@ def dictionary_sql(dictionary: "Dictionary", *, with_triggers: bool = True) -> l
         if s.owned_by and dictionary.tables[s.owned_by[0]].column(s.owned_by[1]).identity is not None
     }
     free = [made for name, made in sorted(dictionary.sequences.items()) if name not in identities]
-    types = dict(sorted(dictionary.types.items()))
+    types = {
+        name: t for name, t in sorted(dictionary.types.items()) if not (isinstance(t, RangeType) and t.is_multirange)
+    }
     absent = set(dictionary.tables)
     items = _types_sql(types, absent)
     items += [Item(f"{create_sequence_sql(made)};", "sequences", made.name) for made in free]

@@ -357,7 +357,9 @@ class Names:
             if text.endswith(("COLLATE ", "COLLATION ", "STATISTICS "), 0, found.start()):
                 return self.qualified(stored)
             is_routine = text.startswith("(", found.end()) and not self.is_relation(stored)
-            if stored in known.routines and (is_routine or text.endswith(("FUNC = ", "FUNCTION = "), 0, found.start())):
+            if stored in known.routines and (
+                is_routine or text.endswith(("FUNC = ", "FUNCTION = ", "subtype_diff = "), 0, found.start())
+            ):
                 return self.shown_routine(stored, qualified=True)
             is_member = find_type(known, stored) is None and known.kind_of_relation(stored) in ("INDEX", "CONSTRAINT")
             return quote_name(bare_name(stored)) if is_member else self.shown(stored)

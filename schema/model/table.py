@@ -230,7 +230,7 @@ class IndexDef:
         return replace(self, columns=tuple(columns))
 
     def without_inert_collations(self) -> "IndexDef":
-        """The same index in the form that every feature level can store."""
+        """The same index without the collations that only the catalogs show."""
         return replace(self, columns=tuple(replace(one, inert_collation=None) for one in self.columns))
 
     def as_btree(self) -> "IndexDef":

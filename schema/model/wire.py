@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.model.conflict_policy import NO_POLICY, parse_policy
@@ -62,7 +63,11 @@ def type_to_wire(enum: SqlType) -> list[Any]:
 
     Any other type, and a domain that contains another user-defined type, is its structure alone.
     """
-    if enum.is_composite or (isinstance(enum, Domain) and (_has_structure(enum.base) or not is_plain_domain(enum))):
+    if (
+        enum.is_composite
+        or isinstance(enum, RangeType)
+        or (isinstance(enum, Domain) and (_has_structure(enum.base) or not is_plain_domain(enum)))
+    ):
         return [structure_to_wire(enum)]
     if isinstance(enum, Domain):
         return [enum.name, stored_type_sql(enum.base), enum.not_null, enum.default, list(map(list, enum.checks))]
@@ -77,6 +82,7 @@ def is_text_for_released_clients(t: SqlType) -> bool:
     inner = base.element or base
     return (
         inner.is_composite
+        or isinstance(inner, RangeType)
         or inner.is_oid_alias
         or inner == CHAR
         or (not inner.is_enum and bool(listing("types", inner.name)))

@@ -9,14 +9,15 @@ from typing import Any
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
 from exdbsql.schema.types.type_names import parse_type, stored_type_sql
 
 
 def is_user_defined(t: SqlType) -> bool:
-    """Whether a type is an enum, a domain or a composite type."""
-    return t.is_enum or isinstance(t, (Domain, Composite))
+    """Whether a type is an enum, a domain, a composite type or a range type of the user."""
+    return t.is_enum or isinstance(t, (Domain, Composite, RangeType))
 
 
 def parts_of(t: SqlType) -> list[SqlType]:
@@ -85,6 +86,8 @@ def converts_to(old: SqlType, new: SqlType) -> bool:
             and all(converts_to(a.declared, b.declared) for a, b in zip(old.members, new.members, strict=False))
             and not any(rules.not_null or rules.checks for one in added if one.domain for rules in one.domain.chain)
         )
+    if isinstance(old, RangeType):
+        return new.definition is not None and old.definition.name == new.definition.name
     if old.element is not None and new.element is not None:
         return converts_to(old.element, new.element)
     return old.labels is not None and new.labels is not None and set(old.labels) <= set(new.labels)
@@ -101,6 +104,8 @@ def structure_to_wire(t: SqlType) -> Any:
         return ["domain", t.name, structure_to_wire(t.declared_base), *rules, *filter(None, [t.collation])]
     if isinstance(t, Composite):
         return [t.source, t.name, [[one.name, structure_to_wire(one.declared), one.collation] for one in t.members]]
+    if isinstance(t, RangeType):
+        return ["range", t.name, t.options]
     return ["enum", t.name, list(t.labels or ())]
 
 
@@ -119,6 +124,8 @@ def structure_from_wire(packed: Any) -> SqlType:
         case ["type" | "table" | "view" as source, str(name), members]:
             made = (attribute(str(called), structure_from_wire(kind), collation) for called, kind, collation in members)
             return composite_type(name, made, source)
+        case ["range", str(name), options]:
+            return RangeType(name, **options)
         case ["enum", str(name), labels]:
             return enum_type(name, map(str, labels))
     raise ValueError("malformed type")

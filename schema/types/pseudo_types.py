@@ -8,6 +8,7 @@ from typing import Final
 
 from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import RECORD, SqlType
 from exdbsql.schema.types.token_reader import TokenReader
@@ -38,7 +39,7 @@ def is_polymorphic(t: SqlType) -> bool:
 def is_pseudo(t: SqlType) -> bool:
     """Whether no column can have this type."""
     element = t.element or t
-    is_own = element.is_enum or element.is_composite or isinstance(element, Domain)
+    is_own = element.is_enum or element.is_composite or isinstance(element, Domain | RangeType)
     return not is_own and TYPES.by_name[element.name].is_pseudo
 
 

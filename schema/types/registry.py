@@ -208,6 +208,11 @@ class TypeRegistry:
     def _load_named(self, name: str) -> None:
         if (manifest := _manifests_by_type().get(name)) is not None:
             self.load(manifest)
+        elif name.endswith((":range", ":multirange")):  # See `range_types`. These are not listed, and have no spelling.
+            for one in _manifests_by_type()["numrange"].load("user_types", "shared_definitions")(
+                name.partition(":")[0]
+            ):
+                self.by_name[one.name] = self.by_short_name[one.name] = one
 
     def __iter__(self) -> Iterator[TypeDefinition]:
         return chain(self._by_folder[""], *map(self.load, manifests()))

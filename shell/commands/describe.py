@@ -82,7 +82,7 @@ _EXTENSIONS = _Kind(
 )
 _TYPES = f"""
 SELECT nspname AS schema, typname AS type,
-    CASE typtype WHEN 'e' THEN 'enum' WHEN 'c' THEN 'composite' ELSE 'domain' END AS kind,
+    CASE typtype WHEN 'e' THEN 'enum' WHEN 'c' THEN 'composite' WHEN 'd' THEN 'domain' ELSE 'range' END AS kind,
     CASE typtype WHEN 'd' THEN format_type(typbasetype, typtypmod)
     WHEN 'c' THEN (SELECT string_agg(quote_ident(attname) || ' ' || format_type(atttypid, atttypmod), ', '
         ORDER BY attnum) FROM pg_attribute WHERE attrelid = typrelid)

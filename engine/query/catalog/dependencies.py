@@ -14,19 +14,21 @@ from exdbsql.engine.query.catalog.schema_objects import listed_objects
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
 from exdbsql.engine.query.catalog.user_operators import function_of, operand_oids
-from exdbsql.schema.changes.column_mentions import mentions
 from exdbsql.schema.changes.collation_changes import collation_uses
+from exdbsql.schema.changes.column_mentions import mentions
 from exdbsql.schema.changes.extension_uses import dependents
 from exdbsql.schema.changes.routine_uses import Use, called
 from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.policies import policy_query
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.references import code_references, referenced_relations
+from exdbsql.schema.model.routine_lookup import difference_function
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.schema_objects import ExtendedStatistics
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_texts import CODE_PARTS, StoredText, texts_of
 from exdbsql.schema.model.table import ForeignKey, UniqueKey
+from exdbsql.schema.types.range_types import RangeType
 
 _Address = tuple[int, int, int]
 _Edges = Iterator[tuple[_Address, _Address, str]]
@@ -86,6 +88,10 @@ def _of_types(source: CatalogSource) -> _Edges:
         yield array, own, "i"
         if name in source.composites:
             yield _relation(source, name), own, "i"
+        if isinstance(made := source.types[name], RangeType) and made.is_multirange:
+            yield own, _address("pg_type", source.oid_of.type(made.range)), "i"
+        elif (function := difference_function(source.dictionary, made)) is not None:
+            yield from _calls(source, own, [function])
         if (domain := source.domains.get(name)) is not None:
             yield from _types(own, source.oid_of.type(domain.declared_base))
     for name in (*source.tables, *source.views):
@@ -142,6 +148,8 @@ def _of_routines(source: CatalogSource) -> _Edges:
     for one in procedures.own:
         own, routine = _address("pg_proc", one.oid), one.routine
         yield own, _address("pg_namespace", source.namespace(routine.name)), "n"
+        if routine.is_constructor:
+            yield own, _address("pg_type", procedures.type_oid(one, routine.result)), "i"
         if one.language == "plpgsql":
             yield own, _address("pg_language", oids.LANGUAGES[one.language][0]), "n"
         types = [routine.result, *(argument.type for argument in routine.arguments)]

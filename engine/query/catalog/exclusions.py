@@ -46,6 +46,6 @@ def operator_oids(source: CatalogSource, index: IndexDef, exclusion: Exclusion) 
     listed = [pair for _, entries in source.entries for pair in entries.signatures.items()]
     for kind, sign in zip(_part_types(source, index), exclusion.operators, strict=True):
         known = {one.args: oid for oid, one in listed if one.name == sign and one.kind is RoutineKind.OPERATOR}
-        general = "anyarray" if kind.is_array else "anyenum" if kind.is_enum else "text"
+        general = "anyarray" if kind.is_array else "anyenum" if kind.is_enum else "numrange" if kind.subtype else "text"
         names = (kind.name, "inet" if kind.name == "cidr" else "record" if kind.is_composite else general)
         yield next((known[name, name] for name in names if (name, name) in known), 0)

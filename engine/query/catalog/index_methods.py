@@ -12,6 +12,7 @@ from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.schema.base.manifests import Manifest, manifests
 from exdbsql.schema.model.oids import derived_oid
 from exdbsql.schema.model.table import PATTERN_CLASSES, IndexColumn, IndexDef
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -51,6 +52,8 @@ def class_of_part(index: IndexDef, part: IndexColumn, t: SqlType) -> int:
         return _class_oid(found)
     if part.operator_class in PATTERN_CLASSES and t.is_text:
         return derived_oid("opclass", part.operator_class)
+    if isinstance(t, RangeType):
+        t = SqlType("nummultirange" if t.is_multirange else "numrange")
     own = TYPES.by_name["anyarray" if t.is_array else "anyenum" if t.is_enum else "record" if t.is_record else t.name]
     return oids.operator_class_oid(own if _is_ordered(own) else TYPES.by_name["text"])
 

@@ -15,8 +15,10 @@ from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.catalogs.declarations import SystemRelation, system_row_types
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.oids import FIRST_USER_OID
+from exdbsql.schema.model.routine_lookup import difference_function
 from exdbsql.schema.model.table import Column
 from exdbsql.schema.types.collations import is_collation
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES, STANDARD_DOMAIN_OIDS
@@ -62,6 +64,8 @@ def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
     for name in source.types:
         key = ObjectKey("type", name)
         t = TypeDefinition(name, bare_name(name), *source.oid_of.user_types(name), 4, "Eip", io_prefix="enum_")
+        if isinstance(made := source.types[name], RangeType):
+            t = replace(made.definition, name=name, short_name=t.short_name, oid=t.oid, array_oid=t.array_oid)
         if name in source.composites:
             t = replace(t, length=-1, layout="Cdx", io_prefix="record_")
         found += _with_array(
@@ -158,6 +162,22 @@ def pg_range(source: CatalogSource) -> Rows:
         if t.subtype is not None and t.name in containing:
             bound = TYPES.by_name[t.subtype]
             yield t.oid, bound.oid, containing[t.name].oid, 0, oids.operator_class_oid(bound), "-", "-"
+    for made in source.types.values():
+        if isinstance(made, RangeType) and not made.is_multirange:
+            bound, oid_of = TYPES.by_short_name[made.bound], source.oid_of.type
+            collation = oids.collation_oid(made.collation) if made.collation else bound.collation_oid
+            ordered = TYPES.by_short_name[{"varchar": "text", "cidr": "inet"}.get(made.bound, made.bound)]
+            function = difference_function(source.dictionary, made)
+            difference = source.oid_of.routine(function) if function else made.difference or "-"
+            yield (
+                oid_of(made),
+                bound.oid,
+                oid_of(made.partner),
+                collation,
+                oids.operator_class_oid(ordered),
+                "-",
+                difference,
+            )
 
 
 def pg_enum(source: CatalogSource) -> Rows:

@@ -42,6 +42,6 @@ def operator_rows(source: CatalogSource) -> Iterator[dict[str, Any]]:
             oprcanhash=options.hashes, oprleft=left[0] if left else 0, oprright=right,
             oprresult=source.oid_of.type(source.routine_type(one.result)),
             oprcom=_linked(source, one, "commutator"), oprnegate=_linked(source, one, "negator"),
-            oprcode=Procedures(source).short_name(function) if function else "-",
+            oprcode=function.oid if function else 0,
             oprrest=options.restrict or "-", oprjoin=options.join or "-",
         )  # fmt: skip

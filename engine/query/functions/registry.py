@@ -11,10 +11,11 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from exdbsql.schema.base.manifests import Manifest, listing, manifests
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -161,8 +162,19 @@ def first_oid(folder: Manifest | None) -> int:
 def folder_of(kind: SqlType | None) -> Manifest | None:
     """The folder that defines a type, or the elements of an array type."""
     t = kind and (kind.element or kind)
+    if isinstance(t, RangeType):
+        return listing("types", "numrange")[0]
     found = listing("types", t.name) if t is not None and t.labels is None and t.attributes is None else ()
     return found[0] if found else None
+
+
+@lru_cache(256)
+def range_entries(kind: RangeType) -> Entries:
+    """The entries for a user's range type and its multirange type."""
+    entries, folder = Entries(), folder_of(kind)
+    assert folder is not None
+    entries.register(folder.load("functions", "user_module")(kind.range))
+    return entries
 
 
 class Registry(Entries):
@@ -190,6 +202,10 @@ class Registry(Entries):
             is_available = installed is not None and (folder.version is None or folder.name in installed)
             if is_available or folder in map(folder_of, types):
                 found = found + getattr(self.of(folder), table).get(name, [])
+                for kind in dict.fromkeys(
+                    t.range for t in types if isinstance(t, RangeType) and folder is folder_of(t)
+                ):
+                    found += getattr(range_entries(kind), table).get(name, [])
         return found
 
     def functions_for(self, name: str, types: Types, installed: Container[str]) -> list[Function]:
@@ -214,7 +230,7 @@ class Registry(Entries):
     def cast(self, source: SqlType, target: SqlType) -> Cast | None:
         """The registered cast between two types."""
         key = source.name, target.name
-        found = self.casts.get(key)
+        found = (range_entries(source) if isinstance(source, RangeType) else self).casts.get(key)
         if found is None and not any(
             (t.element or t).is_enum or (t.element or t).is_composite for t in (source, target)
         ):

@@ -117,7 +117,7 @@ class Collations:
     def of_result(self, plan: p.Plan) -> dict[int, str]:
         """See `StatementContext.result_collations`."""
         found = (self.output(plan, at).names for at in range(len(p.output_columns(plan))))
-        return {at: name for at, names in enumerate(found) for name in names if len(names) == 1 and self._rule(name)}
+        return {at: name for at, names in enumerate(found) for name in names if len(names) == 1 and name in self._rules}
 
     def key_rule(self, *operands: Expr | Derivation) -> str | None:
         """Like `order_rule`, for a test of equality. Only a nondeterministic collation matters to it."""

@@ -4,6 +4,7 @@ Operations that depend on order get sort keys as their operands. The optimizer a
 point order. :mod:`.nondeterministic` does the same for equality.
 """
 
+from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar

@@ -81,7 +81,7 @@ class StatementContext:
         found_lists, used_lists: the lists that the binder has met, and those that it could extend.
         session_names: in the query of a view, the names of the session. The system catalogs show its database.
         variables: set for a statement of a routine, which has no lifted literals and no other parameters.
-        result_collations: for each output column of the query, its collation if that has an ICU order.
+        result_collations: for each output column of the query, its user-defined collation.
         called: the routine of the dictionary that each call means.
         node_types: if set, it receives the type of each expression.
         defined_rows: the type that a column definition list gives to a call in FROM.

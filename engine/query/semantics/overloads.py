@@ -119,4 +119,4 @@ def _category(declared: SqlType) -> str:
     t = base_and_domain(declared)[0]
     if t.is_array or t.is_enum or t.is_composite:
         return "A" if t.is_array else "E" if t.is_enum else "C"
-    return "P" if t.name in POLYMORPHIC else TYPES.by_name[t.name].layout[0]
+    return "P" if t.name in POLYMORPHIC else (t.definition or TYPES.by_name[t.name]).layout[0]

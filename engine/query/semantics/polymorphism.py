@@ -9,7 +9,7 @@ from exdbsql.engine.query.functions.conversions import can_convert_implicitly, c
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC, is_polymorphic
-from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import TEXT, SqlType, array_of
 
 
@@ -17,26 +17,26 @@ class Polymorphism(NamedTuple):
     """The element types of the two families. `element` is None if no argument has a type that says it.
 
     Attributes:
-        has_range: whether an argument says the type for which ``anyrange`` stands.
-        has_compatible_range: the same for ``anycompatiblerange``.
+        range: the type for which ``anyrange`` stands, if an argument says it.
+        compatible_range: the same for ``anycompatiblerange``.
     """
 
     element: SqlType | None
     compatible: SqlType
-    has_range: bool = False
-    has_compatible_range: bool = False
+    range: SqlType | None = None
+    compatible_range: SqlType | None = None
 
     def actual(self, declared: SqlType) -> SqlType:
         """The type that a declared type stands for."""
         if not is_polymorphic(declared):
             return declared
         element = self.compatible if _is_compatible(declared) else self.element
-        has_range = self.has_compatible_range if _is_compatible(declared) else self.has_range
-        if element is None or (_is_range(declared) and not has_range):
+        own = self.compatible_range if _is_compatible(declared) else self.range
+        if element is None or (_is_range(declared) and own is None):
             message = "could not determine polymorphic type because input has type unknown"
             raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
-        if _is_range(declared):
-            return _over(_over(element)) if _is_multirange(declared) else _over(element)
+        if _is_range(declared) and own is not None:
+            return _over(own) if _is_multirange(declared) else own
         if not _is_array(declared):
             return element
         if element.is_array:
@@ -49,16 +49,16 @@ def polymorphism(declared: Sequence[SqlType], given: Sequence[SqlType | None]) -
     """What the types of the arguments make of the declared ones, or None if they do not agree."""
     same: list[SqlType] = []
     compatible: list[SqlType] = []
-    bounds: dict[bool, list[SqlType]] = {False: [], True: []}
+    ranges: dict[bool, SqlType] = {}
     for kind, t in zip(declared, given, strict=True):
         if t is not None and is_polymorphic(kind):
             element = t.element if _is_array(kind) else t.subtype if _is_range(kind) else t
             if element is None:
                 return None
             if _is_range(kind):
-                if _is_multirange(kind) != _is_multirange(t):
+                own = t.range if isinstance(t, RangeType) else SqlType(t.name.replace("multirange", "range"))
+                if _is_multirange(kind) == (own == t) or ranges.setdefault(_is_compatible(kind), own) != own:
                     return None
-                bounds[_is_compatible(kind)].append(element)
             (compatible if _is_compatible(kind) else same).append(element.unconstrained)
     try:
         common = first_string_type(compatible) or common_type(compatible) or TEXT
@@ -72,9 +72,9 @@ def polymorphism(declared: Sequence[SqlType], given: Sequence[SqlType | None]) -
         return None
     if POLYMORPHIC["anycompatiblenonarray"] in declared and common.is_array:
         return None
-    if any(t.name != common.name for t in bounds[True]):
+    if True in ranges and ranges[True].subtype != common.unconstrained:
         return None
-    return Polymorphism(first, common, bool(bounds[False]), bool(bounds[True])) if agree else None
+    return Polymorphism(first, common, ranges.get(False), ranges.get(True)) if agree else None
 
 
 def element_of(variadic: SqlType) -> SqlType:
@@ -94,9 +94,9 @@ def _is_multirange(kind: SqlType) -> bool:
     return kind.name.endswith("multirange")
 
 
-def _over(subtype: SqlType) -> SqlType:
-    """The range type of a type, or the multirange type of a range type."""
-    return next(SqlType(one.name) for one in TYPES if one.subtype == subtype.name)
+def _over(kind: SqlType) -> SqlType:
+    """The multirange type of a range type."""
+    return kind.partner if isinstance(kind, RangeType) else SqlType(kind.name.replace("range", "multirange"))
 
 
 def _is_array(kind: SqlType) -> bool:

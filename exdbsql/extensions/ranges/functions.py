@@ -16,7 +16,8 @@ from exdbsql.extensions.ranges.values import RANGES, Extent, Multirange, Range
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, ProgrammingError
-from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, SqlType
+from exdbsql.schema.types.range_types import RangeType
+from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, SqlType, array_of
 
 _POSITIONS: Final = {
     "<<": "({0}.start < {0}.end <= {1}.start < {1}.end)",
@@ -71,12 +72,8 @@ def _intersection_of(group: Sequence[Any]) -> Any:
     )
 
 
-def _types(kind: type[Range]) -> tuple[SqlType, SqlType]:
-    return SqlType(kind.name), SqlType(kind.multirange.name)
-
-
-def _functions(kind: type[Range]) -> Iterator[Function]:
-    (one, many), element = _types(kind), kind.subtype
+def _functions(kind: type[Range], one: SqlType, many: SqlType) -> Iterator[Function]:
+    element = kind.subtype
     names = (("kind", kind), ("construct", _construct))
     yield Function(one.name, (element, element), one, "kind.of({0}, {1})", strict=False, names=names[:1], is_quick=True)
     yield Function(
@@ -95,14 +92,16 @@ def _functions(kind: type[Range]) -> Iterator[Function]:
     for t in (one, many):
         yield from (Function(name, (t,), element, f"{{0}}.{name}", nullable=True) for name in ("lower", "upper"))
         yield from (Function(name, (t,), BOOLEAN, template) for name, template in _PROPERTIES.items())
-    yield from (replace(op, name=OPERATOR_FUNCTIONS[op.name]) for op in _operators(kind) if op.args == (one, one))
+    yield from (
+        replace(op, name=OPERATOR_FUNCTIONS[op.name]) for op in _operators(kind, one, many) if op.args == (one, one)
+    )
     made = (("kind", kind.multirange), ("collect", _collect))
     yield from (Function(name, (one,), many, "kind(({0},))", names=made[:1]) for name in (many.name, "multirange"))
     yield Function(many.name, (one,), many, "collect(kind, {all})", strict=False, variadic=True, names=made)
 
 
-def _operators(kind: type[Range]) -> Iterator[Function]:
-    (one, many), element = _types(kind), kind.subtype
+def _operators(kind: type[Range], one: SqlType, many: SqlType) -> Iterator[Function]:
+    element = kind.subtype
     for args in product((one, many), repeat=2):
         yield from (Function(op, args, BOOLEAN, template) for op, template in _POSITIONS.items())
         templates, names = (_OF_SETS, _SETS) if many in args else (_OF_RANGES, ())
@@ -116,17 +115,41 @@ def _operators(kind: type[Range]) -> Iterator[Function]:
         yield Function.by(op, (many, many), many, getattr(values, f"set_{name}"))
 
 
-def _aggregates(kind: type[Range]) -> Iterator[Function]:
-    one, many = _types(kind)
+def _aggregates(kind: type[Range], one: SqlType, many: SqlType) -> Iterator[Function]:
     for t in (one, many):
         names = (("kind", kind.multirange), ("union_of", _union_of))
         yield Function("range_agg", (t,), many, "union_of(kind, {0})", names=names)
         yield Function.by("range_intersect_agg", (t,), t, _intersection_of)
 
 
-MODULE: Final = Module(
-    [function for kind in RANGES for function in _functions(kind)],
-    [operator for kind in RANGES for operator in _operators(kind)],
-    [Cast(*_types(kind), CastContext.EXPLICIT, "kind(({0},))", names=(("kind", kind.multirange),)) for kind in RANGES],
-    aggregates=[aggregate for kind in RANGES for aggregate in _aggregates(kind)],
-)
+def _module(families: Sequence[tuple[type[Range], SqlType, SqlType]]) -> Module:
+    """Each family has a class, its range type and its multirange type."""
+    return Module(
+        [function for family in families for function in _functions(*family)],
+        [operator for family in families for operator in _operators(*family)],
+        [
+            Cast(one, many, CastContext.EXPLICIT, "kind(({0},))", names=(("kind", kind.multirange),))
+            for kind, one, many in families
+        ],
+        aggregates=[aggregate for family in families for aggregate in _aggregates(*family)],
+    )
+
+
+def user_module(one: RangeType) -> Module:
+    """The entries for a user's range type. Its constructors have the names that their routines have as bodies."""
+    kind: Any = one.definition.accepts[0]
+    many, element = one.partner, one.subtype
+    names = (("kind", kind), ("construct", _construct), ("collect", _collect))
+    forms = {
+        "range_constructor2": ((element, element), one, "kind.of({0}, {1})"),
+        "range_constructor3": ((element, element, TEXT), one, "construct(kind, {0}, {1}, {2})"),
+        "multirange_constructor0": ((), many, "kind.multirange()"),
+        "multirange_constructor1": ((one,), many, "kind.multirange(({0},))"),
+        "multirange_constructor2": ((array_of(one),), many, "collect(kind.multirange, *{0}.flat())"),
+    }
+    module = _module([(kind, one, many)])
+    constructors = (Function(name, *form, strict=form[1] is many, names=names) for name, form in forms.items())
+    return replace(module, functions=[*constructors, *module.functions])
+
+
+MODULE: Final = _module([(kind, SqlType(kind.name), SqlType(kind.multirange.name)) for kind in RANGES])

@@ -1,9 +1,9 @@
 """The operator classes of ranges. An index holds the extent of each value as a span of numbers."""
 
 from collections.abc import Callable, Hashable
-from datetime import date, datetime
+from datetime import date, datetime, time
 from decimal import Decimal
-from math import inf
+from math import inf, isnan
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.operator_classes import OperatorClass, Overlap, Search, Span, Term, all_of, any_of
@@ -20,9 +20,14 @@ def _number(value: Any) -> float:
         return value.toordinal() * _SECONDS_PER_DAY + seconds + value.microsecond / 1e6
     if isinstance(value, date):
         return value.toordinal()
-    if isinstance(value, Decimal) and value.is_nan():
-        return inf
-    return float(value)
+    if isinstance(value, int | float | Decimal):
+        return inf if isnan(value) else float(value)
+    if isinstance(value, time) and value.tzinfo is None:
+        return (value.hour * 60 + value.minute) * 60 + value.second
+    if isinstance(value, str | bytes):
+        data = value[:6].encode("utf-8", "surrogatepass") if isinstance(value, str) else value
+        return int.from_bytes(data[:6].ljust(6, b"\0"))
+    return 0
 
 
 def _position(cut: Cut) -> float:

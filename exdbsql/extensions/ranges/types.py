@@ -2,6 +2,7 @@
 
 import re
 import struct
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
@@ -11,8 +12,12 @@ from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.binary_numbers import NUMBER_FORMS
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
+from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened
+
+BoundForm = Callable[[SqlType, str], BinaryForm]
+"""Gives the binary format of a subtype in an encoding."""
 
 _OIDS: Final = {
     "int4range": (3904, 3905), "numrange": (3906, 3907), "tsrange": (3908, 3909),
@@ -83,35 +88,38 @@ def _fields(data: bytes, at: int, count: int) -> list[bytes]:
     return fields
 
 
-def _encode_range(value: Range) -> bytes:
+def _encode_range(form: BoundForm, value: Range, encoding: str = "utf-8") -> bytes:
     if value.empty:
         return b"\1"
-    encode, start, end = NUMBER_FORMS[value.subtype.name].encode, value.start, value.end
+    encode, start, end = form(value.subtype, encoding).encode, value.start, value.end
     flags = _NO_LOWER if len(start) == 1 else 0 if start[2] else _INCLUDES_LOWER
     flags |= _NO_UPPER if len(end) == 1 else _INCLUDES_UPPER if end[2] else 0
     return b"".join([bytes((flags,)), *[_with_length(encode(cut[1])) for cut in (start, end) if len(cut) > 1]])
 
 
-def _decode_range(kind: type[Range], data: bytes) -> Range:
+def _decode_range(form: BoundForm, kind: type[Range], data: bytes, encoding: str = "utf-8") -> Range:
     (flags,) = data[:1]
     if flags & _IS_EMPTY:
         _fields(data, 1, 0)
         return kind()
-    decode, coerce = NUMBER_FORMS[kind.subtype.name].decode, kind.subtype.coerce
+    decode, coerce = form(kind.subtype, encoding).decode, kind.subtype.coerce
     has_lower, has_upper = not flags & _NO_LOWER, not flags & _NO_UPPER
     bounds = [coerce(decode(field)) for field in _fields(data, 1, has_lower + has_upper)]
     lower, upper = bounds[0] if has_lower else None, bounds[-1] if has_upper else None
     return kind.of(lower, upper, not flags & _INCLUDES_LOWER, bool(flags & _INCLUDES_UPPER))
 
 
-def _encode_multirange(value: Multirange) -> bytes:
+def _encode_multirange(form: BoundForm, value: Multirange, encoding: str = "utf-8") -> bytes:
     return _LENGTH.pack(len(value.parts)) + b"".join(
-        _with_length(_encode_range(part)) for part in yielding(value.parts)
+        _with_length(_encode_range(form, part, encoding)) for part in yielding(value.parts)
     )
 
 
-def _decode_multirange(kind: type[Multirange], data: bytes) -> Multirange:
-    return kind(_decode_range(kind.range, field) for field in yielding(_fields(data, 4, _LENGTH.unpack_from(data)[0])))
+def _decode_multirange(form: BoundForm, kind: type[Multirange], data: bytes, encoding: str = "utf-8") -> Multirange:
+    return kind(
+        _decode_range(form, kind.range, field, encoding)
+        for field in yielding(_fields(data, 4, _LENGTH.unpack_from(data)[0]))
+    )
 
 
 def _conversions(kind: type[Extent], parse: Any, t: Modifiers) -> Conversions:
@@ -131,21 +139,25 @@ def _conversions(kind: type[Extent], parse: Any, t: Modifiers) -> Conversions:
     return Conversions(None, None, coerce, read, str)
 
 
-def _definition(kind: type[Extent], subtype: str, family: str, parse: Any, encode: Any, decode: Any) -> TypeDefinition:
-    name, alignment = kind.name, "d" if kind.name.startswith(("int8", "ts")) else "i"
+def _definition(kind: type[Extent], subtype: str, family: str, parse: Any, binary: BinaryForm) -> TypeDefinition:
+    name, alignment = kind.name, "d" if kind.name.startswith(("int8", "ts", "time", "float8", "interval")) else "i"
     return TypeDefinition(
-        name, name, *_OIDS[name], -1, f"R{alignment}x", partial(_conversions, kind, parse), (name,),
-        binary=BinaryForm(encode, partial(decode, kind)), io_prefix=f"{family}_", subtype=subtype,
+        name, name, *_OIDS.get(name, (0, 0)), -1, f"R{alignment}x", partial(_conversions, kind, parse), (name,),
+        binary=binary, io_prefix=f"{family}_", subtype=subtype,
     )  # fmt: skip
 
 
-TYPES: Final = tuple(
-    definition
-    for kind in RANGES
-    for definition in (
-        _definition(kind, kind.subtype.name, "range", _parse_range, _encode_range, _decode_range),
-        _definition(
-            kind.multirange, kind.name, "multirange", _parse_multirange, _encode_multirange, _decode_multirange
-        ),
+def definitions_of(kind: type[Range], form: BoundForm) -> tuple[TypeDefinition, TypeDefinition]:
+    """The definitions for a class of ranges and for its multiranges."""
+    many, has_text = kind.multirange, kind.subtype.is_text
+    of_range = BinaryForm(partial(_encode_range, form), partial(_decode_range, form, kind), has_text)
+    of_many = BinaryForm(partial(_encode_multirange, form), partial(_decode_multirange, form, many), has_text)
+    return (
+        _definition(kind, kind.subtype.name, "range", _parse_range, of_range),
+        _definition(many, kind.name, "multirange", _parse_multirange, of_many),
     )
+
+
+TYPES: Final = tuple(
+    one for kind in RANGES for one in definitions_of(kind, lambda subtype, _: NUMBER_FORMS[subtype.name])
 )

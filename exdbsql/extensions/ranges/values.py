@@ -36,7 +36,7 @@ LAST: Final[Cut] = (2,)
 _EMPTY_START: Final[Cut] = (3,)
 _EMPTY_END: Final[Cut] = (-1,)
 _DAY: Final = timedelta(days=1)
-_NEEDS_QUOTES: Final = re.compile(r"[\s,]")
+_NEEDS_QUOTES: Final = re.compile(r'[ \t\n\r\v\f,"\\()\[\]]|\A\Z')
 _START: Final = attrgetter("start")
 _END: Final = attrgetter("end")
 
@@ -170,8 +170,12 @@ class Range(Extent):
     def __str__(self) -> str:
         if self.empty:
             return "empty"
-        texts = ("" if value is None else self.subtype.format(value) for value in (self.lower, self.upper))
-        return ",".join(f'"{text}"' if _NEEDS_QUOTES.search(text) else text for text in texts).join(self.bounds)
+        texts = ("" if value is None else _quoted(self.subtype.format(value)) for value in (self.lower, self.upper))
+        return ",".join(texts).join(self.bounds)
+
+
+def _quoted(text: str) -> str:
+    return '"' + text.replace("\\", "\\\\").replace('"', '""') + '"' if _NEEDS_QUOTES.search(text) else text
 
 
 class Multirange(Extent):

@@ -12,6 +12,8 @@ from exdbsql.engine.query.binder.routines.routine_lookup import Match, find, par
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.binder.scalars import domain_casts, structures
 from exdbsql.engine.query.functions.conversions import retyped
+from exdbsql.engine.query.functions.registry import range_entries
+from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -29,6 +31,7 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_expression
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import EVENT_TRIGGER, TRIGGER
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import RECORD, SqlType, record_of
 
 if TYPE_CHECKING:
@@ -47,6 +50,10 @@ def function(binder: ExpressionBinder, node: syntax.Call, match: Match) -> Expr:
     if call.result_type == RECORD and (defined := context.defined_rows.get(node)) is not None:
         call = call._replace(result_type=defined)
     result = base_and_domain(call.result_type)[0]
+    if routine.is_constructor and isinstance(result, RangeType):
+        constructor = resolve(range_entries(result).functions[routine.body], [arg.type for arg in args])
+        assert constructor is not None
+        return operators.call_of(context, node, constructor, args)
     template = f"routine({', '.join(['txn', *(f'{{{i}}}' for i in range(len(args)))])})"
     made = Call(result, True, plan_name(routine), template, tuple(args), strict=routine.is_strict, routine=call)
     if routine.returns_set:

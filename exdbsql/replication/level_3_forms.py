@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema.catalogs.declarations import stored_system_relation
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.types.composite_types import Composite
@@ -35,6 +36,7 @@ def level_3_forms(before: "Dictionary", made: "Dictionary") -> Iterator[str]:
             arrays = (user_type_name(text) or "" for one in new for text in one.types if text.endswith("[]"))
             yield from (f"type {name}[]" for name in arrays if isinstance(made.types.get(name), Domain))
         yield from (f"type {one.name}" for one in declared if isinstance(one, Domain) and not is_plain_domain(one))
+        yield from (f"type {one.name}" for one in declared if isinstance(one, RangeType))
 
 
 def _identifier_types(part: str, value: Any) -> Iterator[str]:
