@@ -4,7 +4,7 @@ A search holds a mutex and sees the newest values. Their rows are found through 
 """
 
 from collections.abc import Callable, Container, Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.computed_index import ComputedIndex, IndexFunction
 from exdbsql.engine.mvcc.disposal import LARGE
@@ -15,7 +15,8 @@ from exdbsql.engine.mvcc.operator_classes import OperatorClass, Term
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.model.table import IndexDef
-from exdbsql.schema.values.spans import Comparison, ConflictSet, Span
+from exdbsql.schema.values.inet import Inet
+from exdbsql.schema.values.spans import Comparison, ConflictSet, Span, span_of_point
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
@@ -109,6 +110,18 @@ class _GroupedEntries(SearchedEntries, GroupedEntries):  # type: ignore[misc]  #
     pass
 
 
+class _Point(NamedTuple):
+    value: Any
+
+    def span(self) -> Span:
+        return span_of_point(self.value)
+
+
+def _contained(operand: Any) -> Term:
+    """The operand of ``@>``. In a range of addresses, a network is one point, although it has a span of its own."""
+    return Term(_Point(operand) if isinstance(operand, Inet) else operand)
+
+
 class ExclusionIndex(ComputedIndex):
     """The index of an EXCLUDE constraint.
 
@@ -127,7 +140,7 @@ class ExclusionIndex(ComputedIndex):
         self.key = definition.as_key()
         self.comparison = Comparison(definition.exclusion.operators)
         self.classes = [
-            OperatorClass("", "", "", searches=dict.fromkeys(self._served(at), Term))
+            OperatorClass("", "", "", searches={one: _contained if one == "@>" else Term for one in self._served(at)})
             for at in range(len(definition.columns))
         ]
         super().__init__(store, definition, compile)

@@ -54,7 +54,9 @@ def members_of(dictionary: "Dictionary", schemas: Iterable[str]) -> list[ObjectK
 
 def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement) -> None:
     """Raise 42501 unless the statement's role may execute it. Objects that do not exist are left to the statement."""
-    if isinstance(statement, ddl.RoutineStatement | ddl.TriggerStatement | ddl.ExtensionStatement):
+    if isinstance(
+        statement, ddl.RoutineStatement | ddl.TriggerStatement | ddl.ExtensionStatement | ddl.ObjectStatement
+    ):
         return  # They check their own privileges.
     access, user = dictionary.access, statement.role
     created = _created(statement)

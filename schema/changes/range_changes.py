@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import bare_name, schema_of
+from exdbsql.schema.base.stored_names import bare_name, schema_of, sibling_name
 from exdbsql.schema.changes.extension_uses import duplicate_function
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.routine_drops import without_routines
@@ -37,7 +37,7 @@ def _constructors(made: RangeType) -> Iterator[Routine]:
     for body, arguments in forms.items():
         name = made.partner_name if body.startswith("multi") else made.name
         yield Routine(
-            name, "function", arguments, user_type_text(name), language="internal", body=body, volatility="immutable",
+            sibling_name(made.name, name), "function", arguments, user_type_text(name), language="internal", body=body, volatility="immutable",
             is_strict=name != made.name, parallel="safe", cost=1.0,
         )  # fmt: skip
 

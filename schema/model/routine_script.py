@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
+from exdbsql.schema.base.stored_names import sibling_name
 from exdbsql.schema.model.dependencies import structural_terms, textual_terms
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.partition_members import row_triggers
@@ -47,7 +48,11 @@ def with_routines_sql(dictionary: "Dictionary", items: list[Item]) -> list[str]:
     for at, item in enumerate(everything):
         places.setdefault((item.part == "routines", item.name), []).append(at)
         if item.part == "types" and isinstance(made := dictionary.types[item.name], RangeType):
-            for member in ((False, made.partner_name), (True, made.partner_name), (True, made.name)):
+            for member in (
+                (False, made.partner_name),
+                (True, sibling_name(made.name, made.partner_name)),
+                (True, made.name),
+            ):
                 places.setdefault(member, []).append(at)
 
     def needed(terms: list[Term]) -> set[int]:

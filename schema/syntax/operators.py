@@ -79,6 +79,10 @@ def implied_operations(node: nodes.Node) -> Iterator[tuple[str, Expression, Expr
             yield "!" * node.negated + {"like": "~~", "ilike": "~~*"}.get(node.kind, "~"), node.operand, node.pattern
         case nodes.IsDistinct(is_symbol=False):
             yield "=", node.left, node.right
+        case nodes.Case(operand=Expression() as operand):
+            yield from (("=", operand, one.condition) for one in node.whens)
+        case nodes.Call(name="nullif", args=[left, right]):
+            yield "=", left, right
 
 
 def _numbered_symbol(reader: Reader) -> str | None:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder.routines.user_operators import built_in_only
 from exdbsql.engine.query.functions.conversions import comparison_types, convert, promoted, retyped
 from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Compare, Expr, null
 from exdbsql.engine.query.semantics import operators
@@ -125,7 +126,7 @@ def extreme(binder: ExpressionBinder, node: syntax.Call) -> Expr:
 
 FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
     "coalesce": coalesce,
-    "nullif": nullif,
+    "nullif": built_in_only(nullif),
     "greatest": extreme,
     "least": extreme,
 }

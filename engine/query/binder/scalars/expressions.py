@@ -468,7 +468,7 @@ _METHODS: Final[Methods] = {
     syntax.Exists: _B.exists,
     syntax.ArrayQuery: structures.array_query,
     syntax.Array: structures.array,
-    syntax.Case: conditional.case,
+    syntax.Case: user_operators.built_in_only(conditional.case),
     syntax.Cast: casts.cast,
     syntax.Collate: texts.collate,
     syntax.Subscript: structures.subscript,

@@ -1,0 +1,68 @@
+"""Domains, operators, collations, range types and statistics objects on three nodes, in binary results and in dumps."""
+
+import json
+import sys
+from pathlib import Path
+
+import psycopg
+import pytest
+
+from benchmarks.postgres_server import PostgresServer
+
+TRANSCRIPTS = Path(__file__).parents[1] / "differential" / "transcripts"
+NAMES = ["nested_domains", "user_operators", "user_collations", "user_ranges", "statistics_objects"]
+RELATIONS = "SELECT oid::regclass::text FROM pg_class WHERE oid > 16383 AND relkind IN ('r', 'v', 'm')"
+DEFINITIONS = [
+    "SELECT oprname::text, oprcode::text FROM pg_operator WHERE oid > 16383 AND oprname <> '<->'",
+    "SELECT collname::text, collisdeterministic, colliculocale FROM pg_collation WHERE collnamespace <> 11",
+    "SELECT rngmultitypid::regtype::text, rngsubdiff::text FROM pg_range WHERE rngtypid > 16383",
+    "SELECT typname::text, format_type(typbasetype, typtypmod) FROM pg_type WHERE typtype = 'd' AND oid > 16383",
+    "SELECT pg_get_statisticsobjdef(oid) FROM pg_statistic_ext",
+]
+
+
+@pytest.fixture(scope="module")
+def theirs():
+    server = PostgresServer()
+    try:
+        yield server.address
+    finally:
+        server.stop()
+
+
+def outcome(connection, statement):
+    try:
+        cursor = connection.execute(statement, binary=True, prepare=False)
+    except psycopg.Error as error:
+        return error.sqlstate
+    return [list(row) for row in cursor] if cursor.description else None
+
+
+def contents(address):
+    with psycopg.connect(address) as connection:
+        queries = [f"SELECT whole::text FROM {name} AS whole" for (name,) in connection.execute(RELATIONS)]
+        return {one: sorted(connection.execute(one), key=repr) for one in (*queries, *DEFINITIONS)}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", NAMES)
+def test_other_nodes_and_restored_databases_agree(name, run, ports, theirs):
+    def database(server, called, script=""):
+        run("psql", server, "-c", f"CREATE DATABASE {called}")
+        run("psql", "-v", "ON_ERROR_STOP=1", f"{server} dbname={called}", stdin=script)
+        return f"{server} dbname={called}"
+
+    ours = f"host=127.0.0.1 port={ports[0]} user=exdb dbname=exdb"
+    source = database(ours, name)
+    with psycopg.connect(source, autocommit=True) as connection:
+        for statement, expected in map(json.loads, (TRANSCRIPTS / f"{name}.jsonl").read_text().splitlines()):
+            assert outcome(connection, statement) == expected, statement
+    expected, script = contents(source), run("pg_dump", "--no-owner", source)
+    assert contents(f"{source} port={ports[2]}") == expected
+    assert contents(database(theirs, name, script)) == expected
+    assert contents(database(ours, f"{name}_restored", script)) == expected
+    script = run(sys.executable, "-m", "exdbsql", "dump", f"exdb://127.0.0.1:{ports[1]}/{name}")
+    assert contents(database(ours, f"{name}_own", script)) == expected
+    with psycopg.connect(ours, autocommit=True) as connection:
+        for suffix in ("", "_restored", "_own"):
+            connection.execute(f"DROP DATABASE {name}{suffix} WITH (FORCE)")

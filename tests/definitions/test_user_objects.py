@@ -1,0 +1,120 @@
+"""Operators, collations, range types, statistics objects and nested domains: roles, start-up schemas and clusters."""
+
+from contextlib import closing
+
+import pytest
+
+import exdbsql
+from exdbsql.replication.level_3_forms import level_3_forms
+from exdbsql.schema.ddl.files import canonical
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
+
+OBJECTS = {
+    "COLLATION ci": "(provider = icu, locale = 'und-u-ks-level2', deterministic = false)",
+    "TYPE span": "AS RANGE (subtype = time)",
+    "DOMAIN qty": "AS int CHECK (VALUE > 0)",
+    "FUNCTION near": "(a text, b int) RETURNS bool IMMUTABLE RETURN a = b::text",
+    "OPERATOR =": "(LEFTARG = text, RIGHTARG = int, FUNCTION = near)",
+    "TABLE t": "(s text COLLATE ci UNIQUE CHECK (NOT s = 0), q qty[], r span DEFAULT span('01:00', NULL))",
+    "STATISTICS st": "ON s, q FROM t",
+}
+SCRIPT = [f"CREATE {name} {definition}" for name, definition in OBJECTS.items()]
+
+
+@pytest.fixture
+def con():
+    with closing(exdbsql.connect()) as made:
+        made.autocommit = True
+        for statement in (
+            "CREATE ROLE ann",
+            "CREATE ROLE bob",
+            "GRANT CREATE ON SCHEMA public TO ann",
+            "SET ROLE ann",
+            *SCRIPT,
+            "RESET ROLE",
+        ):
+            made.execute(statement)
+        yield made
+
+
+def state(con, statement):
+    try:
+        con.execute(statement)
+    except exdbsql.Error as error:
+        return error.sqlstate
+    return None
+
+
+def test_only_the_owner_changes_an_object(con):
+    con.execute("SET ROLE bob")
+    for name in ("COLLATION ci", "TYPE span", "OPERATOR = (text, int)", "STATISTICS st"):
+        for statement in (
+            "DROP {} CASCADE",
+            "ALTER {} OWNER TO bob",
+            "COMMENT ON {} IS 'x'",
+            "ALTER {} SET SCHEMA public",
+        ):
+            assert state(con, statement.format(name)) == "42501", (statement, name)
+    assert state(con, "CREATE COLLATION other FROM ci") == "42501"
+    con.execute("RESET ROLE")
+    assert state(con, "DROP ROLE ann") == "2BP01"
+    for statement in ("REASSIGN OWNED BY ann TO bob", "DROP OWNED BY ann, bob", "DROP ROLE ann, bob", *SCRIPT):
+        con.execute(statement)
+
+
+def test_an_operator_needs_the_privilege_of_its_function(con):
+    con.execute("REVOKE EXECUTE ON FUNCTION near FROM PUBLIC")
+    assert con.execute("SELECT '1'::text = 1").fetchall() == [(True,)]
+    con.execute("SET ROLE bob")
+    assert state(con, "SELECT '1'::text = 1") == "42501"
+
+
+def test_what_is_refused(con):
+    for statement in (
+        "SELECT s IN (1, 2) FROM t",
+        "CREATE VIEW v AS SELECT s IS DISTINCT FROM 1 FROM t",
+        "SELECT nullif(s, 1) FROM t",
+        "SELECT CASE s WHEN 1 THEN 2 END FROM t",
+        "SELECT DISTINCT t FROM t",
+        "CREATE TABLE child (s text COLLATE ci REFERENCES t (s))",
+        "CREATE TABLE tree (s text COLLATE ci) PARTITION BY LIST (s)",
+        "CREATE TABLE u (s text COLLATE ci, EXCLUDE (s WITH =))",
+        "CREATE DISTRIBUTED TABLE u (s text COLLATE ci PRIMARY KEY)",
+        "CREATE TYPE r AS RANGE (subtype = qty)",
+        "CREATE OPERATOR == (LEFTARG = text, RIGHTARG = int, FUNCTION = near)",
+    ):
+        assert state(con, statement) == "0A000", statement
+
+
+def test_an_index_serves_a_nondeterministic_collation(con):
+    con.execute("INSERT INTO t (s) SELECT 'Name' || g FROM generate_series(1, 200) AS g")
+    assert "t_s_key" in str(con.execute("EXPLAIN SELECT * FROM t WHERE s = 'name7'").fetchall())
+    assert con.execute("SELECT s FROM t WHERE s = ?", ["NAME7"]).fetchall() == [("Name7",)]
+
+
+def test_a_range_value_is_a_parameter(con):
+    ((value,),) = con.execute("INSERT INTO t DEFAULT VALUES RETURNING r")
+    assert con.execute("SELECT r::text FROM t WHERE r = ?", [value]).fetchall() == [("[01:00:00,)",)]
+
+
+def test_a_start_up_schema_keeps_its_meaning():
+    made = exdbsql.load_dictionary(";\n".join(SCRIPT))
+    for copy in (canonical(made), dictionary_from_wire(dictionary_to_wire(made))):
+        assert not copy.difference(made)
+        assert 'operator("=")' in copy.tables["t"].checks[0].expression
+        assert copy.tables["t"].has_key_rule(["s"])
+
+
+@pytest.mark.parametrize(
+    ("text", "forms"),
+    [
+        ("CREATE TABLE t (q qty)", []),
+        ("CREATE TABLE t (q qty[])", ["type qty[]"]),
+        ("CREATE DOMAIN few AS qty", ["type few"]),
+        ("CREATE TYPE r AS RANGE (subtype = time)", ["type r", "type r_multirange"]),
+    ],
+)
+def test_the_forms_that_need_level_3(text, forms):
+    made = Dictionary().with_all(parse_ddl(f"CREATE DOMAIN qty AS int; {text}"))
+    assert sorted(level_3_forms(Dictionary(), made)) == forms
