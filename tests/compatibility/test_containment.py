@@ -97,6 +97,8 @@ def test_the_optional_fields_that_level_1_lacks():
         *exclusions,
         *others,
         "IndexColumn.ignores_padding",
+        *("Collate.schema", "Column.key_rule", "IndexColumn.collation", "IndexColumn.key_rule"),
+        *(f"{name}.site" for name in ("Operator", "Prefix", "Quantified")),
     }
 
 

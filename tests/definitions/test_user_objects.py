@@ -81,6 +81,7 @@ def test_what_is_refused(con):
         "CREATE TABLE tree (s text COLLATE ci) PARTITION BY LIST (s)",
         "CREATE TABLE u (s text COLLATE ci, EXCLUDE (s WITH =))",
         "CREATE DISTRIBUTED TABLE u (s text COLLATE ci PRIMARY KEY)",
+        'CREATE TABLE u (s text COLLATE "de_DE")',
         "CREATE TYPE r AS RANGE (subtype = qty)",
         "CREATE OPERATOR == (LEFTARG = text, RIGHTARG = int, FUNCTION = near)",
     ):

@@ -81,7 +81,7 @@ def test_statements() -> None:
         ("create type m as enum ('a',^)", "42601", "label in single quotes"),
         ("create type m as enum ('a' ^'b')", "42601", 'Expected ")"'),
         ("create type ^jsonb as enum ('a')", "42710", "already exists"),
-        ("create type m ^as range (subtype = int)", "0A000", "AS RANGE"),
+        ("create type m as range (subtype = ^int[])", "0A000", "a range over"),
         ("create type m^", "0A000", "other than an enum"),
         ("create table t (a ^m)", "42704", 'type "m" does not exist'),
         ("create type mood as enum ('a'); create table t (a ^moood)", "42704", 'did you mean "mood"'),

@@ -157,7 +157,7 @@ MISTAKES = [
 ]
 
 UNSUPPORTED = [
-    ("create table t (a text ^collate \"de_DE\")", "COLLATE"),
+    ("create type t as (a text ^collate \"de_DE\")", "COLLATE"),
     ("create table t (a int default ^b)", "a column reference in a DEFAULT"),
     ("create table t (a int check (a in (^select 1)))", "a subquery in check constraints"),
     ("^create foreign table t (a int)", "CREATE FOREIGN TABLE"),

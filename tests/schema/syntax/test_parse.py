@@ -20,7 +20,7 @@ EXPRESSIONS = [
     ("~ a + b", "~ (a + b)"),
     ("-a::int", "-(a::int)"),
     ("a + b AT TIME ZONE c", "a + (b AT TIME ZONE c)"),
-    ("a OPERATOR(public.*) b + c", "a * (b + c)"),
+    ("a OPERATOR(public.*) b + c", "a OPERATOR(public.*) (b + c)"),
     ("a!=-1", "a <> (-1)"),
     ("a&~b", "a & (~b)"),
     ("a ?| b", "a OPERATOR(?|) b"),
