@@ -41,7 +41,7 @@ class _Site(NamedTuple):
 
 def operator_edits(text: str, slices: Iterable[tuple[int, int]], edits: Edits, names: Names) -> Edits:
     """The edits for the operators in some spans of a statement. `edits` give it its other stored names."""
-    sites, has_implied = [], False
+    sites, has_implied = list[_Site](), False
     for start, end in sorted(slices):
         for offset, tree in trees(text[start:end]):
             for node in walk(tree):
@@ -93,7 +93,7 @@ def _site(text: str, offset: int, node: nodes.Operation) -> Iterator[_Site]:
         return offset + tokens[start].start, offset + tokens[end - 1].end
 
     enclosed = [] if first and (keys[first - 1], keys[reader.at]) == ("(", ")") else [span(first, reader.at)]
-    if level < operators.OTHER and not isinstance(node, nodes.Prefix):
+    if level < operators.OTHER and isinstance(node, nodes.Operator | nodes.Quantified):
         enclosed += [] if isinstance(node.left, _ATOMS) else [span(first, at)]
         enclosed += (
             [] if isinstance(node, nodes.Quantified) or isinstance(node.right, _ATOMS) else [span(after, reader.at)]

@@ -170,7 +170,7 @@ def pg_partitioned_table(source: CatalogSource) -> Rows:
             partrelid=source.oid_of.relation(name), partstrat=key.strategy[0], partnatts=len(parts),
             partdefid=source.oid_of.relation(default.name) if default else 0, partattrs=_numbers(table, index.column_names),
             partclass=array(class_of_part(index, replace(i, operator_class=p.operator_class), c.type) for p, i, c in parts),
-            partcollation=array(_collation(replace(c, collation=p.collation or c.collation)) for p, _, c in parts),
+            partcollation=array(_collation(source, replace(c, collation=p.collation or c.collation)) for p, _, c in parts),
             partexprs=", ".join(part.expression for part in key.parts if part.expression) or None,
         )  # fmt: skip
 
