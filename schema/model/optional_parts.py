@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.model.access import ObjectKey, schema_key
-from exdbsql.schema.model.oids import SeedKey, seed_term
 from exdbsql.schema.model.ddl_statements import DropObject
+from exdbsql.schema.model.oids import SeedKey, seed_term
 from exdbsql.schema.model.policies import row_security_from_wire, row_security_terms
 from exdbsql.schema.model.routine_wire import definitions_to_wire
 from exdbsql.schema.model.schema_objects import Collation, object_terms, statistics_from_wire

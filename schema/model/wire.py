@@ -8,7 +8,6 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
 
-from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.model.conflict_policy import NO_POLICY, parse_policy
@@ -30,6 +29,7 @@ from exdbsql.schema.model.table import (
 )
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.nested_types import is_plain_domain, structure_from_wire, structure_to_wire
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import CHAR, TEXT, SqlType, array_of, enum_type
 from exdbsql.schema.types.type_names import parse_declared_type, parse_type, stored_type_sql
 
