@@ -105,9 +105,9 @@ def _keyed_table(dictionary: "Dictionary", table: Table) -> Table:
     """Rows are stored under their exact primary key. One with a `key_rule` therefore moves to `Table.uniques`."""
     columns = tuple(replace(one, key_rule=_key_rule(dictionary, one.collation)) for one in table.columns)
     table, key = replace(table, columns=columns), table.declared_primary_key
-    if key is None or key.deferrable or table.has_key_rule(key.columns) == key.is_primary:
+    if key is None or key.deferrable or table.has_key_rule(key.columns) == (table.primary_key is None):
         return table
-    if key.is_primary:
+    if table.primary_key is None:
         uniques = tuple(one for one in table.uniques if one != key)
         return replace(table, primary_key=replace(key, is_primary=False), uniques=uniques)
     if table.kind is TableKind.DISTRIBUTED:

@@ -5,11 +5,11 @@ from contextlib import closing
 import pytest
 
 import exdbsql
+from exdbsql.replication.level_3_forms import level_3_forms
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.delta import apply_delta, delta_between, delta_from_wire, delta_to_wire
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.level_3_forms import level_3_forms
 from exdbsql.schema.model.oids import derived_oid
 
 CREATE = "CREATE TABLE a (x int);"
