@@ -14,6 +14,7 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.triggers import Event, Trigger
+from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -27,12 +28,19 @@ class RoutineCall(NamedTuple):
         argument_types: one for each of ``routine.arguments``, with polymorphic types resolved.
         result_type: of the value or of each element of a set. A record type has its attributes if they are known.
         is_support: whether an aggregate makes the call. Its owner then needs EXECUTE, and not the current role.
+        collation: the user-defined collation of the call, which its text arguments have in the body.
     """
 
     routine: Routine
     argument_types: tuple[SqlType, ...]
     result_type: SqlType
     is_support: bool = False
+    collation: str | None = None
+
+    def collation_of(self, declared: SqlType) -> str | None:
+        """The collation of an argument of a type."""
+        base = base_and_domain(declared)[0]
+        return self.collation if (base.element or base).is_text else None
 
 
 class TriggerCall(NamedTuple):

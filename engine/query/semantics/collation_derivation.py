@@ -21,7 +21,7 @@ from exdbsql.schema.types.collations import (
     is_nondeterministic,
     missing_collation,
 )
-from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.composite_types import Attribute, Composite
 
 COLLATE: Final = "COLLATE"
 """The name of the `Call` that marks a COLLATE clause until collations are applied."""
@@ -75,6 +75,11 @@ def is_collatable(expr: Expr) -> bool:
     return expr.type is not None and (expr.type.element or expr.type).is_text
 
 
+def row_members(call: Expr) -> tuple[Attribute, ...]:
+    """The fields of a function in FROM that returns a composite type."""
+    return call.type.members if isinstance(call.type, Composite) else ()
+
+
 def _merged(parts: Iterable[Derivation]) -> Derivation:
     found = list(parts)
     explicit = [part for part in found if part.explicit]
@@ -116,8 +121,13 @@ class Collations:
 
     def of_result(self, plan: p.Plan) -> dict[int, str]:
         """See `StatementContext.result_collations`."""
-        found = (self.output(plan, at).names for at in range(len(p.output_columns(plan))))
-        return {at: name for at, names in enumerate(found) for name in names if len(names) == 1 and name in self._rules}
+        found = (self.user_defined(self.output(plan, at)) for at in range(len(p.output_columns(plan))))
+        return {at: name for at, name in enumerate(found) if name}
+
+    def user_defined(self, *operands: Expr | Derivation) -> str | None:
+        """The stored name of the collation of some operands, if that is one user-defined collation."""
+        names = self._names(operands) if self._rules else ()
+        return next((name for name in names if len(names) == 1 and name in self._rules), None)
 
     def key_rule(self, *operands: Expr | Derivation) -> str | None:
         """Like `order_rule`, for a test of equality. Only a nondeterministic collation matters to it."""
@@ -202,5 +212,8 @@ class Collations:
                 return self._of(node.calls[index])
             case p.FunctionScan():
                 calls = [call for call, width in zip(node.calls, node.widths, strict=True) for _ in range(width)]
+                if members := row_members(calls[index]):
+                    name = members[index - calls.index(calls[index])].collation
+                    return Derivation(frozenset([name] if name else ()))
                 return Derivation(self._of(getattr(calls[index], "args", ())).names)
         return Derivation()

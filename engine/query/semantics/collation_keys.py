@@ -20,7 +20,7 @@ from exdbsql.engine.query.ir.statements import (
     as_tuple,
 )
 from exdbsql.engine.query.library import icu
-from exdbsql.engine.query.semantics.collation_derivation import COLLATE, Collations, has_icu_column
+from exdbsql.engine.query.semantics.collation_derivation import COLLATE, Collations, has_icu_column, row_members
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.nondeterministic import EqualityKeys, KeyFunction, key_call, keyed_plan
 from exdbsql.engine.query.semantics.padding_keys import has_mixed_padding, with_padding_keys
@@ -88,9 +88,9 @@ def column_key(table: Table, part: IndexColumn, rel: int) -> Expr:
 
 
 def _is_clause(node: Any) -> bool:
-    """Whether a node is a COLLATE clause, or a field of a row type that has collations."""
+    """Whether a node is a COLLATE clause, or reads the fields of a row type that has collations."""
     if type(node) is not Call:
-        return False
+        return type(node) is p.FunctionScan and any(one.collation for call in node.calls for one in row_members(call))
     members = getattr(node.args[0].type, "members", ()) if node.name == "field" else ()
     return node.name == COLLATE or any(one.collation for one in members)
 
@@ -162,6 +162,8 @@ class _Rewriter:
     def _function(self, old: Call, new: Call) -> Expr:
         if old.name == COLLATE:
             return new.args[0]
+        if new.routine is not None:
+            return replace(new, routine=new.routine._replace(collation=self._collations.user_defined(*old.args)))
         if old.name == "record":
             keys = [(i, partial(_sort_key, name)) for i, arg in enumerate(old.args) if (name := self._name(arg))]
             return replace(

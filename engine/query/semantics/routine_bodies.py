@@ -30,7 +30,7 @@ class SqlArguments(Variables):
         pairs = zip(call.routine.arguments, call.argument_types, strict=True)
         inputs = [(one.name, kind) for one, kind in pairs if one.mode not in ("out", "table")]
         self._name = bare_name(call.routine.name)
-        self._inputs = [Variable(at, kind) for at, (_, kind) in enumerate(inputs)]
+        self._inputs = [Variable(at, kind, call.collation_of(kind)) for at, (_, kind) in enumerate(inputs)]
         self._named = {name: self._inputs[at] for at, (name, _) in enumerate(inputs) if name}
 
     def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:

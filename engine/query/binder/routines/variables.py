@@ -60,7 +60,8 @@ def numbered(context: StatementContext, node: syntax.Parameter) -> Expr:
     variable = context.variables.numbered(node.number + 1)
     if variable is None:
         raise context.error(node, f"there is no parameter ${node.number + 1}", "42P02")
-    return context.variable(variable)
+    value = context.variable(variable)
+    return value if variable.collation is None else with_implicit_collation(value, variable.collation)
 
 
 def transition_table(binder: FromBinder, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
