@@ -4,12 +4,12 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema.catalogs.declarations import stored_system_relation
-from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.nested_types import is_plain_domain
+from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
 
