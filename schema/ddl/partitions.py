@@ -53,7 +53,7 @@ def _read_key_part(reader: TokenReader, table: str) -> KeyPart:
     if token is None or token.is_symbol(",", ")"):
         return KeyPart(name, expression, collation)
     operator_class = read_qualified_name(reader, "an operator class")
-    if operator_class not in PATTERN_CLASSES:
+    if operator_class not in ("text_ops", "varchar_ops", *PATTERN_CLASSES):
         raise reader.not_supported(f'operator class "{operator_class}" in a partition key', at=token)
     return KeyPart(name, expression, collation, operator_class)
 
