@@ -157,14 +157,12 @@ class ObjectNames:
         parts, noun = split_identifiers(name), "operator" if kind.startswith("regoper") else "function"
         if len(parts) > 1 and not self.names.has_schema(parts[-2]):
             raise missing_schema(parts[-2])
-        wanted = arguments and [
-            0 if noun == "operator" and one.lower() == "none" else self._type_oid(one) for one in arguments
-        ]
+        wanted = [0 if noun == "operator" and one.lower() == "none" else self._type_oid(one) for one in arguments or ()]
         if noun == "function":
             overloads = {one.oid: self._procedures.input_oids(one) for one in self._procedures.named(parts)}
         else:
             overloads = {one.oid: list(one.operands) for one in self._visible("pg_operator", parts)}
-        found = [oid for oid, inputs in overloads.items() if wanted in (None, inputs)]
+        found = [oid for oid, inputs in overloads.items() if arguments is None or inputs == wanted]
         if not found:
             raise ProgrammingError(f'{noun} "{text}" does not exist', sqlstate=sqlstate.UNDEFINED_FUNCTION)
         if len(found) > 1:
