@@ -412,7 +412,7 @@ class View:
 
     @property
     def has_write_options(self) -> bool:
-        """Whether it has a field that needs feature level 3."""
+        """Whether it has a check option or defaults, which need the longer stored form."""
         return bool(self.check_option or self.defaults)
 
 

@@ -28,7 +28,7 @@ CORE_FILES = (
     *("insert_conflict", "int2", "int4", "int8", "interval", "join", "json", "jsonb", "jsonb_jsonpath", "limit"),
     *("merge", "numeric", "select", "select_distinct", "select_distinct_on", "select_having", "select_implicit"),
     *("sequence", "strings", "subselect", "text", "time", "timestamp", "timestamptz", "transactions", "union"),
-    *("partition_info", "partition_prune", "update", "window", "with"),
+    *("partition_info", "partition_prune", "tablesample", "updatable_views", "update", "window", "with"),
 )
 TYPE_FILES = ("bit", "rangetypes", "regproc", "tsearch", "tstypes", "txid")
 ROUTINE_FILES = ("create_function_sql", "create_procedure", "plpgsql", "rowsecurity", "rowtypes", "triggers")

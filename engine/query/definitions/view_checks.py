@@ -2,7 +2,7 @@
 
 from exdbsql.engine.query.binder import definitions
 from exdbsql.engine.query.binder.changes.triggers import view_as_table
-from exdbsql.engine.query.binder.changes.view_rules import NO_COLUMNS, simple_view
+from exdbsql.engine.query.binder.queries.view_rules import NO_COLUMNS, simple_view
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError

@@ -26,7 +26,8 @@ from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth, rows_size_function
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.batches import Batch
-from exdbsql.engine.query.binder.changes.triggers import has_instead_of, view_as_table
+from exdbsql.engine.query.binder.changes.triggers import view_as_table
+from exdbsql.engine.query.binder.queries.view_rules import has_instead_of
 from exdbsql.engine.query.codegen.change_steps import references_itself
 from exdbsql.engine.txn.large.pending_rows import PendingRows
 from exdbsql.engine.txn.large.spilling import sampled_size, spill_table

@@ -34,11 +34,6 @@ def view_as_table(dictionary: Dictionary, view: View) -> Table:
     return Table(0, view.name, TableKind.LOCAL, columns)
 
 
-def has_instead_of(dictionary: Dictionary, view: View, event: str | None) -> bool:
-    """Whether a trigger carries out an event on a view."""
-    return any(one.timing == "INSTEAD OF" and event in one.events for one in dictionary.triggers.get(view.name, ()))
-
-
 def bound_condition(dictionary: Dictionary, relation: Table | View, text: str) -> Expr:
     """The condition of WHEN, over the relations `OLD_REL` and `NEW_REL`."""
     table = view_as_table(dictionary, relation) if isinstance(relation, View) else relation

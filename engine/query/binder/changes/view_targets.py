@@ -12,11 +12,10 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.binder.changes.triggers import has_instead_of
-from exdbsql.engine.query.binder.changes.view_rules import NO_COLUMNS, SimpleView, simple_view
 from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.select_list import bind_targets
+from exdbsql.engine.query.binder.queries.view_rules import NO_COLUMNS, SimpleView, has_instead_of, simple_view
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Case, Const, Expr, conjuncts
 from exdbsql.engine.query.ir.leakproof import is_leakproof

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from exdbsql.engine.query.binder.changes.view_rules import Updatability
 from exdbsql.engine.query.binder.printing.deparse import ARGUMENTS_ID, deparse
 from exdbsql.engine.query.binder.queries.query import QueryBinder
+from exdbsql.engine.query.binder.queries.view_rules import Updatability
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.view_text import with_column_names

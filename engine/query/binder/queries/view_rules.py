@@ -5,7 +5,6 @@ from __future__ import annotations
 from functools import cache, partial
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.binder.changes.triggers import has_instead_of
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.row_types import type_of_view
 from exdbsql.engine.query.ir import plan as p
@@ -43,6 +42,11 @@ class SimpleView(NamedTuple):
     def has_updatable_column(self) -> bool:
         """Whether INSERT and UPDATE have anything to assign."""
         return any(at is not None for at in self.positions)
+
+
+def has_instead_of(dictionary: Dictionary, view: View, event: str) -> bool:
+    """Whether a trigger carries out an event on a view."""
+    return any(one.timing == "INSTEAD OF" and event in one.events for one in dictionary.triggers.get(view.name, ()))
 
 
 def simple_view(dictionary: Dictionary, view: View) -> SimpleView | str:
