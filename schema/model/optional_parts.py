@@ -1,8 +1,8 @@
-"""The optional parts of a dictionary: the kinds of entries that only feature level 3 knows.
+"""The optional parts of a dictionary: the kinds of entries that are written only if there are any.
 
 A new kind of object needs a `PersistentMap` field in `Dictionary`, and an item of the same name in `OPTIONAL_PARTS`.
 Snapshots, deltas and their preconditions, lookups, differences, renames, DROP SCHEMA, DROP DATABASE, temporary objects
-and the check of the feature level follow from that item. An empty part is not written.
+and the check that all members of a cluster know the part follow from that item.
 """
 
 from collections.abc import Callable, Iterable

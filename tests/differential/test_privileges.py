@@ -1,4 +1,4 @@
-"""Replays privileges.txt and other_roles.txt, whose results come from PostgreSQL.
+"""Replays the scripts on roles, whose results come from PostgreSQL.
 
 ``python tests/differential/test_privileges.py CONNINFO SCRIPT`` records one again. It needs a superuser, an empty
 database and trust authentication.
@@ -16,7 +16,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 
-SCRIPTS = [Path(__file__).with_name(name) for name in ("privileges.txt", "other_roles.txt")]
+SCRIPTS = [Path(__file__).with_name(name) for name in ("privileges.txt", "other_roles.txt", "row_security.txt")]
 
 
 def replay(script, connect, error_type):

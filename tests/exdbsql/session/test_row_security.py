@@ -98,6 +98,22 @@ def test_no_expression_sees_a_hidden_row(admin, ann, policy):
             assert rows(ann, sql.format(t="doc", c=condition)) == rows(ann, sql.format(t="shown", c=condition)), sql
 
 
+@pytest.mark.slow
+def test_no_expression_sees_a_hidden_row_of_a_partition(admin, ann):
+    admin.execute("CREATE TABLE part (LIKE doc, PRIMARY KEY (id)) PARTITION BY HASH (id)")
+    for at in range(2):
+        admin.execute(f"CREATE TABLE part{at} PARTITION OF part FOR VALUES WITH (MODULUS 2, REMAINDER {at})")
+    admin.execute("CREATE INDEX ON part0 (n)")
+    admin.execute("INSERT INTO part TABLE doc")
+    admin.execute("GRANT ALL ON part TO ann")
+    admin.execute("ALTER TABLE part ENABLE ROW LEVEL SECURITY")
+    admin.execute(f"CREATE POLICY own ON part USING ({TENANT})")
+    for sql in STATEMENTS:
+        for condition in FAILING:
+            assert rows(ann, sql.format(t="part", c=condition)) == rows(ann, sql.format(t="shown", c=condition)), sql
+    assert rows(ann, "SELECT id FROM part WHERE id = 2") == []
+
+
 def test_cached_plans_follow_roles(admin, ann):
     admin.execute("CREATE POLICY everything ON doc TO staff USING (true)")
     ann.execute("PREPARE q AS SELECT count(*), docs() FROM doc")

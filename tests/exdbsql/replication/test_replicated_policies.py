@@ -1,0 +1,94 @@
+"""Row-level security in a cluster."""
+
+import pytest
+
+from exdbsql.replication import replicator
+from exdbsql.schema.errors import Error
+from waiting import eventually
+
+from ..real_nodes import nodes
+
+pytestmark = pytest.mark.slow
+
+SETUP = """
+CREATE ROLE ann;
+GRANT ALL ON t, x TO ann;
+ALTER TABLE t ENABLE ROW LEVEL SECURITY;
+ALTER TABLE x ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own ON t TO ann USING (name = current_user);
+INSERT INTO t VALUES (1, 'ann'), (2, 'bob')
+"""
+
+
+def set_up(cluster):
+    for sql in SETUP.split(";"):
+        cluster.connect(0).execute(sql)
+
+
+def as_ann(cluster, node_id):
+    con = cluster.connect(node_id)
+    eventually(lambda: con.execute("TABLE t").fetchall(), "the node has the rows")
+    con.execute("SET ROLE ann")
+    return con
+
+
+@pytest.mark.parametrize("is_disk", [False, True])
+def test_policies_apply_on_all_nodes_and_after_a_restart(tmp_path, is_disk):
+    with nodes(tmp_path, (1, 1, 1), is_disk=is_disk) as cluster:
+        set_up(cluster)
+        cluster.crash(2)
+        cluster.start(2)
+        cluster.ready()
+        for node_id in range(3):
+            assert as_ann(cluster, node_id).execute("TABLE t").fetchall() == [(1, "ann")]
+
+
+def test_exchanges_need_all_rows(tmp_path):
+    with nodes(tmp_path) as cluster:
+        set_up(cluster)
+        admin, ann = cluster.connect(0), as_ann(cluster, 0)
+        admin.execute("ALTER TABLE x SET (on_conflict = 'newest')")
+        for node_id in range(2):
+            cluster.databases[node_id].catch_up()
+            cluster.connect(node_id).execute("INSERT INTO x VALUES ('k', ?)", (node_id,))
+        for sql in (
+            "SCATTER x TO ALL",
+            "GATHER x FROM ALL",
+            "GATHER x WHERE (1 / v = 1) FROM ALL",
+            "EVICT x RECEIVED BY NODE 1",
+        ):
+            with pytest.raises(Error, match="row-level security"):
+                ann.execute(sql)
+        admin.execute("GATHER x FROM ALL")
+        assert admin.execute("TABLE exdb_conflicts").fetchall()
+        assert not ann.execute("TABLE exdb_conflicts").fetchall()
+
+
+def test_concurrent_ddl_conflicts(tmp_path):
+    with nodes(tmp_path) as cluster:
+        first, second = cluster.connect(0), cluster.connect(1)
+        first.execute("CREATE ROLE ann")
+        for mine, theirs, state in [
+            ("CREATE POLICY p ON t TO ann", "DROP ROLE ann", "42704"),
+            ("CREATE POLICY p ON t USING (id IN (TABLE l))", "DROP TABLE l", "42P01"),
+            ("ALTER TABLE t DROP name", "CREATE POLICY p ON t USING (name = '')", "2BP01"),
+        ]:
+            cluster.databases[0].catch_up()
+            first.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+            first.execute(mine)
+            second.execute(theirs)
+            with pytest.raises(Error) as caught:
+                first.execute("COMMIT")
+            assert caught.value.sqlstate == state
+        first.execute("BEGIN ISOLATION LEVEL REPEATABLE READ")
+        first.execute("ALTER TABLE x RENAME TO y")
+        second.execute("ALTER TABLE x ENABLE ROW LEVEL SECURITY")
+        first.execute("COMMIT")
+        assert first.execute("SELECT tablename FROM pg_tables WHERE rowsecurity").fetchall() == [("y",)]
+
+
+def test_policies_need_the_feature_level(tmp_path, monkeypatch):
+    with nodes(tmp_path) as cluster:
+        monkeypatch.setattr(replicator, "LEVEL_3_DDL", 99)
+        with pytest.raises(Error, match="row-level security of table t requires feature level"):
+            cluster.connect(0).execute("ALTER TABLE t ENABLE ROW LEVEL SECURITY")
