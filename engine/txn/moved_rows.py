@@ -9,15 +9,12 @@ A row that goes to another partition *departs*. As in PostgreSQL, a statement ca
 from bisect import bisect_right
 from collections.abc import Collection, Mapping
 from operator import itemgetter
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import ConflictError
-
-if TYPE_CHECKING:
-    from exdbsql.engine.txn.transaction import Transaction
 
 Origins = dict[Key, Key | None]
 """For each key that a row has left or entered: the committed key of the row that is there now, or None.
@@ -41,17 +38,6 @@ def record_moves(store: TableStore, version: int, origins: Origins) -> None:
     targets = {origin: key for key, origin in origins.items() if origin is not None and key is not None}
     departed = dict.fromkeys(origins.get(None) or (), _DEPARTED)
     store.moves.append((version, dict.fromkeys(origins) | departed | targets))
-
-
-def note_departure(txn: "Transaction", store: TableStore, key: Key) -> None:
-    """Record that a deleted row goes to another partition."""
-    (origin,) = txn.replace_origins(store, {key: None})
-    if origin is not None:
-        if (keys := txn.departures.get(store.definition.id)) is None:
-            txn.departures = {**txn.departures, store.definition.id: (keys := [])}
-        keys.append(origin)
-        if txn.journal is not None:
-            txn.journal.append((keys.pop,))
 
 
 def with_origins_of(model: Mapping[Key, Row | None], writes: Mapping[Key, Row | None]) -> Mapping[Key, Row | None]:

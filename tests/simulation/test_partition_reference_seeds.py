@@ -67,7 +67,7 @@ def test_every_child_keeps_its_parent(seeds):
     [
         ("txn.foreign_key_checks._new_orphans", ()),
         ("txn.foreign_key_checks._gone", {}),
-        ("ddl.schema_change.shrunk_references", ()),
+        pytest.param("ddl.schema_change.shrunk_references", (), marks=pytest.mark.soak),
     ],
 )
 def test_a_broken_rule_is_found(monkeypatch, rule, result):

@@ -12,11 +12,11 @@ from itertools import groupby
 from typing import TYPE_CHECKING, NamedTuple, NoReturn, TypeVar
 
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree, tree_of
 from exdbsql.engine.txn.constraints import partition_violation
-from exdbsql.engine.txn.moved_rows import note_departure
 from exdbsql.engine.txn.row_locks import Recheck, follow_moves, lock_rows, rechecked
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers
@@ -115,7 +115,7 @@ class PartitionWriter:
         if self.before_delete(key, old) is None:
             return None
         self.delete(triggers, key, old)
-        note_departure(self._txn, source.store, key[1])
+        _note_departure(self._txn, source.store, key[1])
         self._moved_from = source
         return self.before_insert(new)
 
@@ -264,6 +264,17 @@ def lock_in_leaves(
             for old, (key, row) in follow_moves(txn, leaf.store, found, changed, mode, snapshot).items():
                 newest[number, old] = (number, key), row and in_root(leaf, row)
     return rechecked(items, keys, newest, recheck) if newest else items
+
+
+def _note_departure(txn: Transaction, store: TableStore, key: Key) -> None:
+    """Record that a deleted row goes to another partition."""
+    (origin,) = txn.replace_origins(store, {key: None})
+    if origin is not None:
+        if (keys := txn.departures.get(store.definition.id)) is None:
+            txn.departures = {**txn.departures, store.definition.id: (keys := [])}
+        keys.append(origin)
+        if txn.journal is not None:
+            txn.journal.append((keys.pop,))
 
 
 def in_root(leaf: Leaf, row: Row) -> Row:
