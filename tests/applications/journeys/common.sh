@@ -28,6 +28,13 @@ from_debian() {
     DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -qq --no-install-recommends "$@"
 }
 
+# For packages that would start a service, or install a server. Their files go to DIR/root.
+unpack_debian() {
+    apt-get download -qq "$1" || { apt-get update -qq && apt-get download -qq "$1"; }
+    dpkg --extract "$1"_*.deb root
+    rm "$1"_*.deb
+}
+
 if [ "$1" = install ]; then
     wanted="$VERSION $(declare -f install)"
     if [ "$(cat installed 2>/dev/null)" != "$wanted" ]; then
@@ -77,4 +84,13 @@ await() {
 
 responds() {
     curl --silent --fail --output /dev/null "$1"
+}
+
+sql() {
+    psql -XAtq -v ON_ERROR_STOP=1 "$@"
+}
+
+# Fails unless the query gives this text.
+expect() {
+    diff <(sql -c "$1" 2>&1) <(echo "$2")
 }
