@@ -393,7 +393,7 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
     known = [made for made in types if not (for_client and is_text_for_released_clients(made))]
     shown = list(map(table_for_released_clients, tables)) if for_client else tables
     column_ids = [] if for_client else [[one, dict(ids)] for one, ids in sorted(dictionary.shared_column_ids.items())]
-    return {
+    packed = {
         **({"declared_types": list(map(type_to_wire, types))} if known != types else {}),
         **({"declared_tables": list(map(table_to_wire, tables))} if shown != tables else {}),
         **({"declared_indexes": list(map(index_to_wire, indexes))} if simple != indexes else {}),
@@ -416,11 +416,15 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
         "views": [view_to_wire(view) for _, view in sorted(dictionary.views.items())],
         "comments": sorted([key.kind, key.name, key.part, text] for key, text in dictionary.comments.items()),
     }
+    # A server that lacks an optional part must fail to read it. Otherwise it would serve tables without their policies.
+    is_extended = any(part.is_definition and name in packed for name, part in OPTIONAL_PARTS.items())
+    return {"extended": packed} if is_extended and not for_client else packed
 
 
 def dictionary_from_wire(packed: Any) -> Dictionary:
     """The dictionary that `dictionary_to_wire` gave; ProtocolError where `packed` is none."""
     try:
+        packed = packed.get("extended", packed)
         types = {one.name: one for one in map(type_from_wire, packed.get("declared_types", packed["types"]))}
         tables = [table_from_wire(table, types) for table in packed.get("declared_tables", packed["tables"])]
         unenforced = set(packed.get("unenforced", ()))

@@ -4,6 +4,7 @@ import pytest
 
 import exdbsql
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
 
 TENANT = "tenant = current_setting('app.tenant')::int"
 SETUP = f"""
@@ -214,3 +215,9 @@ def test_the_script_of_a_dictionary_has_the_policies(admin):
     admin.execute("ALTER TABLE doc FORCE ROW LEVEL SECURITY")
     (difference,) = admin.session.dictionary.difference(dictionary)
     assert "row-level security of table doc" in difference
+
+
+def test_a_reader_that_lacks_policies_finds_no_tables(admin):
+    packed = dictionary_to_wire(admin.session.dictionary)
+    assert "tables" not in packed
+    assert dictionary_from_wire(packed).policies == admin.session.dictionary.policies
