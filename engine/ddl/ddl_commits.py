@@ -14,7 +14,13 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
-from exdbsql.engine.ddl.definitions import SchemaChange, finish_definitions, install_schema_change, with_new_triggers
+from exdbsql.engine.ddl.definitions import (
+    SchemaChange,
+    finish_definitions,
+    install_schema_change,
+    newly_triggered,
+    with_new_triggers,
+)
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.ddl.own_writes import has_client_writes
 from exdbsql.engine.ddl.rehearsal import completing, verify_index_keys
@@ -54,6 +60,13 @@ _ROUNDS: Final = 3
 def definitions_conflict() -> ConflictError:
     """Another transaction has changed definitions meanwhile."""
     return ConflictError("another transaction changed the definitions first", hint="Run the transaction again.")
+
+
+def check_triggers_known(transaction: Transaction, catalog: PrivateCatalog, current: Dictionary) -> None:
+    """Refuse writes that have missed a trigger. Under READ COMMITTED, a snapshot can be newer than a private catalog."""
+    written = {overlay.store.definition.id for overlay in transaction.overlays if transaction.is_shared(overlay.store)}
+    if any(table.id in written for table in newly_triggered(catalog.base, current)):
+        raise definitions_conflict()
 
 
 def is_repeatable(transaction: Transaction) -> bool:
@@ -142,6 +155,7 @@ def _check_conflicts(
     """Check what the transaction has read and written against the committed tables, as they are before its DDL."""
     commits.check_replaced_tables(transaction)
     refuse_distributed_orphans(transaction)
+    check_triggers_known(transaction, catalog, database.dictionary)
     snapshot = transaction.snapshot
     for store, writes in changes:
         origin, altered = catalog.origin_of(store), catalog.altered.get(store.definition.id)

@@ -296,9 +296,13 @@ def _take_over(database: SchemaOwner, store: TableStore) -> None:
 
 def with_new_triggers(before: Dictionary, schema_change: SchemaChange) -> list[TableStore]:
     """The tables on which a trigger begins to fire. Their earlier writers must not commit, as after a rename."""
-    made = schema_change.made
+    return [schema_change.stores[table.id] for table in newly_triggered(before, schema_change.made)]
+
+
+def newly_triggered(before: Dictionary, made: Dictionary) -> list[Table]:
+    """The tables of `made` with a trigger that does not fire in `before`."""
     return [
-        schema_change.stores[made.tables[name].id]
+        made.tables[name]
         for name in sorted(before.triggers.changed_keys(made.triggers))
         if name in made.tables and not _effects(made, name) <= _effects(before, name)
     ]

@@ -9,7 +9,7 @@ Before the commit, `follow` merges unrelated changes into the private catalog in
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.engine.ddl.ddl_commits import definitions_conflict
+from exdbsql.engine.ddl.ddl_commits import check_triggers_known, definitions_conflict
 from exdbsql.engine.ddl.definition_changes import is_same_table
 from exdbsql.engine.ddl.own_writes import move_writes
 from exdbsql.engine.ddl.partition_checks import has_validated_bounds
@@ -64,7 +64,7 @@ def _merged(database: EngineState, transaction: Transaction, catalog: PrivateCat
         preconditions_of(catalog.base, base, changes, (), ()).check(catalog.dictionary, {}, {})
     except ConflictError:
         return None
-    _check_written_tables(transaction, catalog)
+    _check_written_tables(transaction, catalog, base)
     made = replace(
         catalog.dictionary,
         version=catalog.dictionary.version + base.version - catalog.base.version,
@@ -77,7 +77,8 @@ def _merged(database: EngineState, transaction: Transaction, catalog: PrivateCat
     return replace(after, graph=relinked(catalog.graph, made, replaced, after.store_of))
 
 
-def _check_written_tables(transaction: Transaction, catalog: PrivateCatalog) -> None:
+def _check_written_tables(transaction: Transaction, catalog: PrivateCatalog, base: Dictionary) -> None:
+    check_triggers_known(transaction, catalog, base)
     for overlay in transaction.overlays:
         store = overlay.store
         if store.dropped and transaction.is_shared(store) and store not in catalog.reshaped:
@@ -108,7 +109,7 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
     }
     if not has_validated_bounds(catalog.dictionary, base, made, checked):
         raise definitions_conflict()
-    _check_written_tables(transaction, catalog)
+    _check_written_tables(transaction, catalog, base)
     own, altered = {}, dict(catalog.altered)
     for table, store in tables.values():
         store.definition = table
