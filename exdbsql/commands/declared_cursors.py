@@ -21,11 +21,13 @@ from exdbsql.commands.cursor_keys import KeyedQuery, keyed_query
 from exdbsql.commands.result_rows import FilePages, ResultRows
 from exdbsql.common.result import Answer, Parameters, Row, Shape
 from exdbsql.engine.query.functions.output_forms import has_output_form, with_names_of_oids
+from exdbsql.engine.txn.moved_rows import Origins
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.values.object_names import with_names
 
@@ -80,6 +82,7 @@ class OpenCursor:
         opened_at: seconds since the epoch.
         parameter_bytes: the size of the values of a Bind message.
         keys: see `KeyedQuery`. The rows may have more columns than `shape`. None for a portal of Bind.
+        origins: the result of `origins_now` when it was opened.
         key_changed_at: the last position at which WHERE CURRENT OF has assigned a key column.
     """
 
@@ -94,6 +97,7 @@ class OpenCursor:
     opened_at: float = field(default_factory=time)
     parameter_bytes: int = 0
     keys: Mapping[int, list[int]] | None = None
+    origins: Mapping[int, Origins] = field(default_factory=dict)
     key_changed_at: int = 0
 
     def shown(self, rows: list[Row]) -> list[Row]:
@@ -246,6 +250,7 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         block.autocommitting,
         statement.is_binary,
         keys=query.keys,
+        origins=origins_now(block.transaction if query.keys else None),
     )
     return Shape("DECLARE CURSOR"), None, 0, None
 
@@ -268,6 +273,22 @@ def _known(cursors: dict[str, OpenCursor], name: str) -> OpenCursor:
     return found
 
 
+def origins_now(txn: Transaction | None) -> dict[int, Origins]:
+    """A copy of a transaction's changes of primary keys, by table ID."""
+    return {} if txn is None else {store.definition.id: dict(origins) for store, origins in txn.origins.items()}
+
+
+def _has_left(cursor: OpenCursor, txn: Transaction, table: str, key: Any) -> bool:
+    """Whether the transaction has given the cursor's row another key. A different row may have this one now."""
+    if cursor.key_changed_at == cursor.position and not txn.get(txn.table(table), key):
+        return True  # Origins do not tell apart the rows that the transaction has inserted.
+    return any(
+        origins.get(key, key) != cursor.origins.get(store.definition.id, {}).get(key, key)
+        for store, origins in txn.origins.items()
+        if store.definition in subtree_of(txn.dictionary, txn.dictionary.tables[table])
+    )
+
+
 def current_key(
     cursors: dict[str, OpenCursor], name: str, txn: Transaction, table: str, changes_key: bool
 ) -> tuple[Any, ...]:
@@ -287,7 +308,7 @@ def current_key(
     key = [row[at] for at in cursor.keys[definition.id]]
     for at, kind in enumerate(definition.columns[position].type for position in definition.key_positions):
         key[at] = kind.coerce(key[at]) if has_output_form(kind) else key[at]
-    if cursor.key_changed_at == cursor.position and not txn.get(txn.table(table), tuple(key) if key[1:] else key[0]):
+    if _has_left(cursor, txn, table, tuple(key) if key[1:] else key[0]):
         raise NotSupportedError("WHERE CURRENT OF is not supported after a change of the row's primary key")
     if changes_key:
         cursor.key_changed_at = cursor.position

@@ -8,7 +8,16 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.commands.cursor_keys import KeyedQuery
-from exdbsql.commands.declared_cursors import ALL, Close, Fetch, OpenCursor, current_key, run_cursor, turned
+from exdbsql.commands.declared_cursors import (
+    ALL,
+    Close,
+    Fetch,
+    OpenCursor,
+    current_key,
+    origins_now,
+    run_cursor,
+    turned,
+)
 from exdbsql.commands.planning.statement_cache import read_refused
 from exdbsql.commands.result_rows import OnDemand, ResultRows
 from exdbsql.commands.syntax.control import CreateTableAs, Modes, parse_control
@@ -337,7 +346,12 @@ class SessionHost:
             name = f"<unnamed portal {next(self._portals)}>"
         result = ResultRows(rows, OnDemand(query, self.session.pipeline.streams.fetch) if query else None, None)
         self._block.cursors[name] = OpenCursor(
-            statement.sql, statement.shape, result, scroll is not False, keys=keyed.keys
+            statement.sql,
+            statement.shape,
+            result,
+            scroll is not False,
+            keys=keyed.keys,
+            origins=origins_now(txn if keyed.keys else None),
         )
         self._block.locks.effects.append(lambda: self._block.cursors.pop(name, None))
         return name
