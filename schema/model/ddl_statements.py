@@ -30,7 +30,7 @@ class Statement:
 
     Attributes:
         role: executes the statement and owns what it creates.
-        keeps_oids: false below feature level 3, where a rename changes the OID of its object.
+        keeps_oids: whether it maintains `Dictionary.oids`. Otherwise a rename changes the OID of its object.
         only: the name of the table has ONLY.
         is_step: it is part of a larger statement, which deals with the other tables of a partition tree.
     """

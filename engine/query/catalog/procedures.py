@@ -1,13 +1,13 @@
 """Describes built-in and user-defined routines in one form, and prints them as ``pg_get_functiondef`` does."""
 
 from collections.abc import Iterator, Sequence
-from functools import cached_property
+from functools import cache, cached_property
 from operator import eq
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.types import type_name
-from exdbsql.engine.query.functions.registry import RoutineKind, Signature
+from exdbsql.engine.query.functions.registry import Entries, RoutineKind, Signature
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
@@ -64,6 +64,16 @@ def _built_in(schema: str, oid: int, one: Signature) -> Procedure:
     return Procedure(oid, schema, one.name, one.kind.value, routine)
 
 
+@cache
+def _by_key(entries: Entries) -> dict[object, list[tuple[int, Signature]]]:
+    """The signatures by OID and by name."""
+    found: dict[object, list[tuple[int, Signature]]] = {}
+    for oid, one in entries.signatures.items():
+        for key in (oid, one.name):
+            found.setdefault(key, []).append((oid, one))
+    return found
+
+
 class Procedures:
     """The routines of one database under one search path."""
 
@@ -88,8 +98,8 @@ class Procedures:
         found = {
             oid: _built_in(schema, oid, one)
             for schema, entries in (self._source.whole.entries if is_whole or key else ())
-            for oid, one in entries.signatures.items()
-            if (is_whole or key in (oid, one.name)) and one.kind is not RoutineKind.OPERATOR
+            for oid, one in (entries.signatures.items() if is_whole else _by_key(entries).get(key, ()))
+            if one.kind is not RoutineKind.OPERATOR
         }
         return found | {one.oid: one for one in self.own}
 
