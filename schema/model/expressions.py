@@ -59,7 +59,7 @@ def default_expression(text: str, column_type: SqlType | None) -> str | None:
     if isinstance(root, nodes.Null):
         return None
     is_literal, value = literal_value(root)
-    if is_literal and column_type is not None and not isinstance(value, bool):
+    if is_literal and column_type is not None and not (isinstance(value, bool) or column_type.names_objects):
         column_type.coerce(value)
     return canonical_text(text, "")
 

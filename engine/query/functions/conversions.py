@@ -165,7 +165,7 @@ def can_convert_implicitly(source: SqlType, target: SqlType) -> bool:
         return True
     base = source.represented_as
     if source.is_oid_alias:
-        return target.is_text and target.name not in _SPECIAL_STRINGS
+        return target == BIGINT or (target.is_text and target.name not in _SPECIAL_STRINGS)
     return base is not source and can_convert_implicitly(base, target)
 
 

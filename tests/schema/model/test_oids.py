@@ -87,3 +87,15 @@ def test_a_value_still_serves_as_text(con):
     assert con.execute(query).fetchall() == [("INTEGER", True, False, False)]
     query = "SELECT coalesce(to_regclass('gone'), 'none'), string_agg(pg_typeof(1), ','), pg_typeof(1) || 1"
     assert con.execute(query).fetchall() == [("none", "integer", "integer1")]
+
+
+def test_a_start_up_schema_may_name_objects(tmp_path):
+    schema = after(RENAME + """CREATE TABLE w (r regclass DEFAULT 'b', k "char", d information_schema.yes_or_no)""")
+    for count in (1, 2):
+        with (
+            exdbsql.open_database("x", schema, is_disk=True, state_dir=tmp_path) as database,
+            database.connect() as con,
+        ):
+            con.execute("INSERT INTO w DEFAULT VALUES")
+            con.commit()
+            assert con.execute("TABLE w").fetchall() == [("b", None, None)] * count
