@@ -1,9 +1,10 @@
 """Finds the types, columns and routines whose stored forms only feature level 3 knows."""
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.schema.catalogs.declarations import stored_system_relation
+from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.routine_types import user_type_name
 from exdbsql.schema.types.composite_types import Composite
@@ -13,14 +14,11 @@ from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
 
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
-
 _NEW_TYPES: Final = ('"char"', "aclitem", "pg_lsn", "pg_snapshot", "txid_snapshot", "xid8")
 _NEW_IN_ROUTINES: Final = (*_NEW_TYPES, "regcollation", "regoper", "regoperator")
 
 
-def level_3_forms(before: "Dictionary", made: "Dictionary") -> Iterator[str]:
+def level_3_forms(before: Dictionary, made: Dictionary) -> Iterator[str]:
     """A description of each such form in the entries that have changed."""
     for part, _, _, new in changed_entries(parts_of(before), parts_of(made)):
         if new is None:
@@ -37,6 +35,14 @@ def level_3_forms(before: "Dictionary", made: "Dictionary") -> Iterator[str]:
             yield from (f"type {name}[]" for name in arrays if isinstance(made.types.get(name), Domain))
         yield from (f"type {one.name}" for one in declared if isinstance(one, Domain) and not is_plain_domain(one))
         yield from (f"type {one.name}" for one in declared if isinstance(one, RangeType))
+
+
+def dictionary_for_client(dictionary: Dictionary) -> dict[str, Any]:
+    """The wire form for any client. The third release cannot read these forms, so they go under a key that it ignores."""
+    packed = dictionary_to_wire(dictionary, for_client=True)
+    if any(level_3_forms(Dictionary(), dictionary)):
+        packed["newer"] = {key: packed.pop(key) for key in ("declared_types", "declared_tables") if key in packed}
+    return packed
 
 
 def _identifier_types(part: str, value: Any) -> Iterator[str]:

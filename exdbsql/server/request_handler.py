@@ -21,12 +21,12 @@ from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FAILED, LENGTH, NAMED, NOT_LOGGED, OK, pack_shape
 from exdbsql.protocol.remote_calls import serve_call
 from exdbsql.replication import commit_ids
+from exdbsql.replication.level_3_forms import dictionary_for_client
 from exdbsql.replication.replicator import Replication, goes_through_log
 from exdbsql.scheduling.executors import Executor
 from exdbsql.scheduling.loop_budget import QUICK_S
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InternalError, OperationalError, ProtocolError
-from exdbsql.schema.model.dictionary import dictionary_to_wire
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.value_size import rows_fit
 from exdbsql.session.forecast import FEW_BYTES
@@ -264,7 +264,7 @@ class RequestHandler:
             case "rollback":
                 session.rollback()
             case "dictionary":
-                return dictionary_to_wire(session.dictionary, for_client=True)
+                return dictionary_for_client(session.dictionary)
             case "call":
                 match arguments:
                     case ["notifications", [float(timeout_s)]] if timeout_s >= 0:

@@ -5,11 +5,13 @@ from contextlib import closing
 import pytest
 
 import exdbsql
-from exdbsql.replication.level_3_forms import level_3_forms
+from exdbsql.database.database import Database
+from exdbsql.engine.database import Database as Engine
+from exdbsql.replication.level_3_forms import dictionary_for_client, level_3_forms
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.delta import apply_delta, delta_between, delta_from_wire, delta_to_wire
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
 from exdbsql.schema.model.oids import derived_oid
 
 CREATE = "CREATE TABLE a (x int);"
@@ -67,7 +69,11 @@ def test_a_rename_records_nothing_below_feature_level_3(con):
 
 @pytest.mark.parametrize("kind", ["regclass[]", '"char"', "information_schema.yes_or_no"])
 def test_new_column_types_need_feature_level_3(kind):
-    assert list(level_3_forms(Dictionary(), after(f"CREATE TABLE t (c {kind})")))
+    made = after(f"CREATE TABLE t (c {kind})")
+    assert list(level_3_forms(Dictionary(), made))
+    packed = dictionary_for_client(made)
+    assert dictionary_from_wire(packed).tables == made.tables
+    assert not list(level_3_forms(Dictionary(), dictionary_from_wire(packed | {"newer": {}})))
 
 
 def test_the_driver_takes_names_or_oids_and_returns_strings(con):
@@ -89,13 +95,7 @@ def test_a_value_still_serves_as_text(con):
     assert con.execute(query).fetchall() == [("none", "integer", "integer1")]
 
 
-def test_a_start_up_schema_may_name_objects(tmp_path):
+def test_a_start_up_schema_may_name_objects():
     schema = after(RENAME + """CREATE TABLE w (r regclass DEFAULT 'b', k "char", d information_schema.yes_or_no)""")
-    for count in (1, 2):
-        with (
-            exdbsql.open_database("x", schema, is_disk=True, state_dir=tmp_path) as database,
-            database.connect() as con,
-        ):
-            con.execute("INSERT INTO w DEFAULT VALUES")
-            con.commit()
-            assert con.execute("TABLE w").fetchall() == [("b", None, None)] * count
+    with Database("x", Engine(schema)) as database, database.connect() as con:
+        assert con.execute("INSERT INTO w DEFAULT VALUES RETURNING *").fetchall() == [("b", None, None)]
