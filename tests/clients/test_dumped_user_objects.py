@@ -10,7 +10,11 @@ import pytest
 from benchmarks.postgres_server import PostgresServer
 
 TRANSCRIPTS = Path(__file__).parents[1] / "differential" / "transcripts"
-NAMES = ["nested_domains", "user_operators", "user_collations", "user_ranges", "statistics_objects"]
+OTHERS = ["nested_domains", "user_collations", "user_ranges", "statistics_objects"]
+NAMES = [
+    pytest.param("user_operators", marks=pytest.mark.slow),
+    *(pytest.param(one, marks=pytest.mark.soak) for one in OTHERS),
+]
 RELATIONS = "SELECT oid::regclass::text FROM pg_class WHERE oid > 16383 AND relkind IN ('r', 'v', 'm')"
 DEFINITIONS = [
     "SELECT oprname::text, oprcode::text FROM pg_operator WHERE oid > 16383 AND oprname <> '<->'",
@@ -44,7 +48,6 @@ def contents(address):
         return {one: sorted(connection.execute(one), key=repr) for one in (*queries, *DEFINITIONS)}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_other_nodes_and_restored_databases_agree(name, run, ports, theirs):
     def database(server, called, script=""):
@@ -57,6 +60,13 @@ def test_other_nodes_and_restored_databases_agree(name, run, ports, theirs):
     with psycopg.connect(source, autocommit=True) as connection:
         for statement, expected in map(json.loads, (TRANSCRIPTS / f"{name}.jsonl").read_text().splitlines()):
             assert outcome(connection, statement) == expected, statement
+    run(
+        "psql",
+        "-v",
+        "ON_ERROR_STOP=1",
+        source,
+        stdin="\\d+ (public|app|lib).*\n\\do+\n\\dO+\n\\dD+\n\\dT+\n\\dX\n\\df\n",
+    )
     expected, script = contents(source), run("pg_dump", "--no-owner", source)
     assert contents(f"{source} port={ports[2]}") == expected
     assert contents(database(theirs, name, script)) == expected
