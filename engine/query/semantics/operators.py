@@ -361,7 +361,9 @@ def concatenation(context: StatementContext, node: syntax.Node, left: Expr, righ
 def _text_and_other(left: Expr, right: Expr) -> bool:
     """Whether a text meets something that is no array: then both are texts."""
     types = [e.type for e in (left, right)]
-    if None in types or not any(t is not None and t.is_text for t in types):
+    if None in types:  # Beside a type that has no ``||`` of its own, a literal is a text.
+        return any(t is not None and not (t.is_array or t.name == "jsonb") for t in types)
+    if not any(t is not None and t.is_text for t in types):
         return False
     return not any(t is not None and t.is_array for t in types)
 

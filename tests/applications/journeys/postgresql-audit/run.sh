@@ -1,6 +1,5 @@
 # Statement triggers with transition tables record each change. Each step uses another node.
 VERSION=0.18.0
-BLOCKED_BY='the type xid8 and CREATE OPERATOR'
 install() {
     from_pypi postgresql-audit==$VERSION sqlalchemy==2.1.10 psycopg2-binary==2.9.13
 }
