@@ -24,7 +24,13 @@ from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InArray, InList, InSubquery
 from exdbsql.engine.query.ir.plan import Join, Limit, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update
-from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, has_effects, volatile_functions
+from exdbsql.engine.query.ir.volatility import (
+    called_routines,
+    evaluated_parts,
+    has_effects,
+    uses_large_objects,
+    volatile_functions,
+)
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.parser.lexical import Literal, find_literals
 from exdbsql.engine.query.parser.literal_lists import Layout
@@ -47,7 +53,7 @@ from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import with_partitions
 from exdbsql.schema.model.search_path import Names, SearchPath, looked_up
-from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.model.table import REPLICATED, Table, TableKind
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import TEXT
 
@@ -116,7 +122,8 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         call, stream = variants.call, fast_path(_stream_of_variants, variants, bound, database)
         read = fast_path(_read_of_variants, variants, placeholders, context.slots, count, database)
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
-    calls_volatile = any(routine.volatility == "volatile" for routine in routines)
+    uses_objects = uses_large_objects(evaluated_parts(bound))
+    calls_volatile = uses_objects or any(routine.volatility == "volatile" for routine in routines)
     returns_rows = bound.query is not None or bound.columns
     is_query = bound.kind == "select" and not bound.changes
     statement = PreparedStatement(
@@ -125,14 +132,14 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         parameters=placeholders,
         listing=partial(_listing, bound, database),
         writes=bool(bound.changes or locked_tables(context) or calls_volatile),
-        calls_routines=bool(routines) or bound.has_triggers,
+        calls_routines=bool(routines) or uses_objects or bound.has_triggers,
         volatile_functions=Lazy(lambda: volatile_functions(evaluated_parts(bound))),
         calls_volatile=calls_volatile,
         procedure=context.procedure,
         tables=tuple(table.name for table in with_partitions(database.dictionary, context.tables.values())),
         requirements=tuple(context.requirements),
         dependencies=dependencies,
-        kinds=frozenset(t.kind for t in context.tables.values()),
+        kinds=frozenset([t.kind for t in context.tables.values()] + [REPLICATED] * uses_objects),
         written_table=_written(bound, context),
         converters=tuple(converter(slot) for slot in context.slots[count:]),
         generic_converters=tuple(map(generic_converter, context.slots[count:])),

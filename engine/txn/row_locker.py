@@ -22,9 +22,11 @@ class RowLocker(Protocol):
 
     Attributes:
         selected: the rows that the running statement has selected for locking, with their lock mode and snapshot.
+        effects: functions that undo what the running statement has done outside its transaction.
     """
 
     selected: list[tuple[TableStore, Sequence[Key], int, int]]
+    effects: list[Callable[[], object]]
 
     @property
     def ordered(self) -> "OrderedSource | None":
@@ -75,6 +77,9 @@ class RowLocker(Protocol):
 
     def lock_sequence(self, sequence_id: int) -> None:
         """With waiting locks, wait for uncommitted DDL on a sequence."""
+
+    def before_large_object_write(self) -> None:
+        """Raise an error unless this node can commit changes of large objects."""
 
     def counts_updates(self, store: TableStore) -> bool:
         """Begin the update counts of a table if that is possible. Return whether this node's commits write them."""

@@ -117,6 +117,7 @@ class Transaction(Reads):
         keeps_versions: whether a running statement still reads an earlier snapshot.
         statement_start: what a routine that is not volatile must read, or None if no running statement writes.
         deferred_events: the events of deferred triggers, or None.
+        descriptors: the open large objects by number, or None. They may read earlier snapshots.
         trigger_depth: the number of triggers that are running.
         changing: the tables whose triggers are firing.
     """
@@ -140,6 +141,7 @@ class Transaction(Reads):
     first_snapshot = review_offset = 0
     waivers: list[Waiver] | None = None
     statement_start: "StatementStart | None" = None
+    descriptors: dict[int, Any] | None = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()
     defers_key_change = has_spilled = is_bulk = False
@@ -517,7 +519,7 @@ class Transaction(Reads):
         snapshots, self.newer_rows = self._database.snapshots, None
         if self.has_one_snapshot:
             self.has_one_snapshot, self.first_snapshot = False, self.snapshot
-        if not self.keeps_versions:
+        if not (self.keeps_versions or self.descriptors):
             del snapshots.holders[self]
             snapshots.moving.discard(self)
             self.open_snapshot()

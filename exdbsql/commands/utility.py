@@ -15,6 +15,7 @@ from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.copy.running import run_copy
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.declared_cursors import Close, Declare, Fetch, run_cursor
+from exdbsql.commands.definitions import large_objects
 from exdbsql.commands.definitions.catalog_update import invalidate_constraints
 from exdbsql.commands.definitions.create_table_as import create_table_as
 from exdbsql.commands.definitions.ddl import execute_ddl
@@ -31,6 +32,7 @@ from exdbsql.commands.show import eviction_answer, exchange_answer, show
 from exdbsql.commands.syntax.control import (
     AccessText,
     Begin,
+    CommentOnLargeObject,
     Commit,
     Control,
     CreateTableAs,
@@ -150,6 +152,9 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             if session.coordination.waits:
                 await_tables(session, statement)
             return _done(statement.tag)
+        case CommentOnLargeObject(oid, text):
+            large_objects.set_comment(session, oid, text)
+            return _done("COMMENT")
         case AccessText():
             return _change_access(session, database, statement)
         case DdlText():
@@ -180,8 +185,12 @@ def _change_access(session: CommandSession, database: CommandDatabase, statement
     action = change.action
     if isinstance(action, ConfigureRole) and action.setting is not None:
         check_stored_setting(session, action.setting, action.value)
+    if large_objects.change_privileges(session, change):
+        return _done(change.tag)
     if has_effect(session, database, change):
         execute_ddl(session, database, DdlText(redact(statement.text), change))
+    else:
+        large_objects.follow_owners(session, change)
     return _done(change.tag)
 
 

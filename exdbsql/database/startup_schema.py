@@ -33,6 +33,7 @@ from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.system_tables import LARGE_OBJECTS
 from exdbsql.session.session import Session
 
 log = logging.getLogger("exdbsql")
@@ -164,6 +165,9 @@ class _Script:
                 alters = first_keywords(statement.text)[:1] in (("ALTER",), ("DROP",))
                 with overriding(self._overrides if alters else None):
                     self._execute(statement.text)
+                if self._session.engine.tables_by_id[LARGE_OBJECTS.id].count():
+                    hint = "Load them after the start. The option --no-blobs of pg_dump omits them."
+                    raise NotSupportedError("large objects in a start-up schema are not supported", hint=hint)
             except Error as error:
                 self._locate(error, statement)
                 raise

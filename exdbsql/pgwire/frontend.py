@@ -140,7 +140,7 @@ def parse(body: bytes) -> tuple[bytes, bytes, tuple[int, ...]]:
         raise _invalid(PARSE) from None
 
 
-def bind_layout(rest: bytes) -> tuple[bytes, int, bytes]:
+def bind_layout(rest: bytes, kind: int = BIND) -> tuple[bytes, int, bytes]:
     """Check what follows the two names of a Bind. Return the packed parameter formats, the number of values, and the
     packed result formats."""
     try:
@@ -149,8 +149,15 @@ def bind_layout(rest: bytes) -> tuple[bytes, int, bytes]:
         if end + 2 + 2 * (rest[end] << 8 | rest[end + 1]) != len(rest):
             raise ValueError
     except _PARSING_ERRORS:
-        raise _invalid(BIND) from None
+        raise _invalid(kind) from None
     return rest[2:start], len(values), rest[end + 2 :]
+
+
+def function_call(body: bytes) -> tuple[int, bytes]:
+    """The OID of a FunctionCall, and its arguments and result format in the form that `bind_layout` reads."""
+    rest = body[4:-2] + b"\0\1" + body[-2:]
+    bind_layout(rest, FUNCTION_CALL)
+    return int.from_bytes(body[:4]), rest
 
 
 def target(body: bytes, kind: int) -> tuple[bool, bytes]:

@@ -17,6 +17,7 @@ from exdbsql.pgwire.copying import Copying
 from exdbsql.pgwire.execution import Execution
 from exdbsql.pgwire.extended import ExtendedProtocol
 from exdbsql.pgwire.frontend import FLUSH, FUNCTION_CALL, QUERY, SYNC, TERMINATE, MalformedMessage, MessageReader
+from exdbsql.pgwire.function_calls import FunctionCalls
 from exdbsql.pgwire.implicit_blocks import DIFFERS_IN_BLOCK, ENDS_TRANSACTION
 from exdbsql.pgwire.insert_series import InsertSeries, runs_ahead
 from exdbsql.pgwire.output import BUFFERED_BYTES, Output
@@ -25,7 +26,7 @@ from exdbsql.pgwire.statements import Statement, statements_of
 from exdbsql.replication import commit_ids
 from exdbsql.scheduling.executors import Executor
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProtocolError
+from exdbsql.schema.errors import DataError, Error, OperationalError, ProtocolError
 from exdbsql.session.limits.concurrency_guard import as_error
 from exdbsql.session.plans import SHORT_TEXT
 
@@ -50,6 +51,7 @@ class MessageHandler:
         self._execution, self._copying = Execution(executor, output), Copying(executor, output)
         extended = self._extended = ExtendedProtocol(executor, output)
         self._series, self._runs_ahead = InsertSeries(self.session, output), 0
+        self._functions = FunctionCalls(executor, output)
         self._in_cluster = not self.session.coordination.manager.is_standalone
         self._rest_of_query: list[Statement] | None = None
         """Within a Query, the statements that have not begun, the last one first."""
@@ -65,7 +67,7 @@ class MessageHandler:
             frontend.CLOSE: extended.close,
             frontend.RUN: self._run,
             FLUSH: self._flush,
-            FUNCTION_CALL: _refuse_function_call,
+            FUNCTION_CALL: self._function_call,
         }
         self._steps = self._normal
 
@@ -158,6 +160,10 @@ class MessageHandler:
                 self._execution.start(portal, not rest)
             elif self._start_copy(portal, not rest):
                 return
+        self._sync()
+
+    def _function_call(self, body: bytes, following: int) -> None:
+        self._functions.call(body)
         self._sync()
 
     def _execute(self, body: bytes, following: int) -> None:
@@ -262,10 +268,6 @@ class MessageHandler:
 
 def _ignore(body: bytes, following: int) -> None:
     """The step for a message that has no effect in the current state."""
-
-
-def _refuse_function_call(body: bytes, following: int) -> None:
-    raise NotSupportedError("the FunctionCall message is not supported", hint="Call the function with SELECT.")
 
 
 def _refuse_during_copy(kind: int, body: bytes, following: int) -> None:

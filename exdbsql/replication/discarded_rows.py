@@ -27,6 +27,8 @@ from exdbsql.schema.base.disk_sync import make_folder, sync_file, sync_folder
 from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.errors import ClusterError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.dump_script import large_object_script
+from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
 from exdbsql.schema.model.table import TableKind
 
 log = logging.getLogger("exdbsql.cluster")
@@ -99,7 +101,20 @@ def save_replicated(engine: Engine, folder: Path) -> Path | None:
     """
     stores = [store for store in engine.tables.values() if store.kind is TableKind.REPLICATED and store.count()]
     rows = StreamedChanges(lambda: chain.from_iterable(map(_all_rows, stores)))
-    return write_script(folder, "rows", script_of(rows, engine.dictionary)) if stores else None
+    objects = _save_large_objects(engine, folder)
+    return write_script(folder, "rows", script_of(rows, engine.dictionary)) if stores else objects
+
+
+def _save_large_objects(engine: Engine, folder: Path) -> Path | None:
+    """Write a file for each database that has large objects. Return the last one."""
+    metadata, pages = (engine.tables_by_id[one.id].rows_at() for one in (LARGE_OBJECTS, LARGE_OBJECT_PAGES))
+    dictionary, used, path = engine.dictionary, {key[0] for key in metadata}, None
+    for name in dictionary.databases:
+        if (oid := dictionary.oid_of.database(name)) in used:
+            script = large_object_script(dictionary.access, oid, metadata.values(), pages.values())
+            path = write_script(folder, "large objects", script, f"database {name or engine.name!r}")
+            log.warning("large objects are saved in %s", path)
+    return path
 
 
 def report_doubtful(folder: Path | None, definitions: Dictionary, doubtful: list[DoubtfulRows]) -> None:

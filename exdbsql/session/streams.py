@@ -29,6 +29,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.decimal_context import NumericContext
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.system_tables import LARGE_OBJECT_TABLES
 from exdbsql.schema.types.value_size import room_behind
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.locking.coordination import SessionCoordination
@@ -183,7 +184,7 @@ class Streams:
             batch, has_more = _take_batch(iter(rows), measured)
             if not has_more:
                 return batch
-        reader = reader_of(transaction, planned.tables)
+        reader = reader_of(transaction, planned.tables | LARGE_OBJECT_TABLES)  # Catalogs show the latter.
         rows = run(reader, values)
         transaction.began_at = reader.began_at
         if rows is None:

@@ -36,6 +36,7 @@ class SystemRelation:
         rows: the function that computes the rows from a `CatalogSource`. They stay valid until the next DDL. A path
             that does not start with ``exdbsql`` is relative to :mod:`exdbsql.engine.query.catalog`.
         live: like `rows`, but the function also takes the transaction, and runs at each execution.
+        of_large_objects: like `live`, for the rows that large objects add to `rows`.
         session: the method that returns the rows at each execution, as a path from the session's `SettingFunctions`.
         empty: why no object of this kind can exist.
         lists: whether `rows` is applied to the user's objects, to the system relations, or to both.
@@ -51,6 +52,7 @@ class SystemRelation:
     columns: str
     rows: str = ""
     live: str = ""
+    of_large_objects: str = ""
     session: str = ""
     empty: str = ""
     lists: Literal["user", "system", "all"] = "user"

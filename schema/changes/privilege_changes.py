@@ -28,6 +28,7 @@ from exdbsql.schema.model import access_actions as actions
 from exdbsql.schema.model.access import (
     DATABASE,
     INITIAL_ACCESS,
+    LARGE_OBJECT,
     PRIVILEGES,
     PUBLIC,
     SUPERUSER,
@@ -52,6 +53,7 @@ from exdbsql.schema.model.ddl_statements import (
     DropType,
     DropView,
 )
+from exdbsql.schema.model.large_objects import missing_object
 from exdbsql.schema.model.routine_lookup import find_routine, matching
 from exdbsql.schema.model.schema_objects import PARTS
 
@@ -135,6 +137,10 @@ class _Changes(RoleChanges):
             raise denied(f'must be member of role "{role}"')
 
     def _find(self, kind: str, name: str) -> ObjectKey:
+        if kind == LARGE_OBJECT:  # See `LargeObject.listed_in`.
+            if (kind, name) not in self.access.objects:
+                raise missing_object(name)
+            return ObjectKey(kind, name)
         if kind in PARTS:
             return object_key(self.dictionary, kind, name)
         if kind == "type" and name not in self.dictionary.types:
@@ -163,7 +169,9 @@ class _Changes(RoleChanges):
         return action.kind in kinds
 
     def _grant(self, action: actions.GrantPrivileges) -> None:
-        if not self._is_supported(action, "table", "sequence", "schema", "database", "language", *_ROUTINE_WORDS):
+        if not self._is_supported(
+            action, "table", "sequence", "schema", "database", "language", LARGE_OBJECT, *_ROUTINE_WORDS
+        ):
             return
         if action.kind in _ROUTINE_WORDS:
             keys = self._routine_keys(action)
@@ -259,7 +267,7 @@ class _Changes(RoleChanges):
         self._transfer(key, action.owner)
 
     def _transfer(self, key: ObjectKey, owner: str) -> None:
-        if not self.access.is_superuser(self.user):
+        if not self.access.is_superuser(self.user) and key.kind != LARGE_OBJECT:
             container = {"database": key, "schema": database_key(key.name)}.get(key.kind, schema_key(key.name))
             self.access.require(owner, container, "CREATE")
         keys = [key]
@@ -270,8 +278,7 @@ class _Changes(RoleChanges):
             if public.name in self.dictionary.schemas and self.access.acl(public).owner == self.access.acl(key).owner:
                 keys.append(public)
         for one in keys:
-            old, grants = self.access.acl(one)
-            self._set_acl(one, Acl(owner, _merged(with_role_replaced(grants, old, owner))))
+            self._set_acl(one, with_owner(self.access.acl(one), owner))
 
     def _owned_by(self, roles: tuple[str, ...]) -> list[ObjectKey]:
         for role in roles:
@@ -312,13 +319,22 @@ class _Changes(RoleChanges):
         self.access = self.dictionary.access
         for key, (owner, grants) in self.lists_naming(*roles):
             if owner not in roles and self._is_here(key) and self.access.owns(self.user, key):
-                kept = frozenset(grant for grant in grants if grant.grantee not in roles)
-                self._set_acl(key, Acl(owner, _derived_from(owner, kept)))
+                self._set_acl(key, without_grantees(Acl(owner, grants), roles))
         for scope, grants in self.access.defaults.items():
             if split_name(scope.schema)[0] != self._database:
                 continue
             kept = frozenset(grant for grant in grants if grant.grantee not in roles)
             self._set_defaults(scope, INITIAL_ACCESS.default_grants(scope) if scope.role in roles else kept)
+
+
+def with_owner(acl: Acl, owner: str) -> Acl:
+    """A list in which a new owner has taken the place of the old one."""
+    return Acl(owner, _merged(with_role_replaced(acl.grants, acl.owner, owner)))
+
+
+def without_grantees(acl: Acl, roles: Sequence[str]) -> Acl:
+    """A list without the privileges of some roles, and without those that they have passed on."""
+    return Acl(acl.owner, _derived_from(acl.owner, frozenset(one for one in acl.grants if one.grantee not in roles)))
 
 
 def _privileges(action: actions.GrantPrivileges, kind: str) -> tuple[str, ...]:

@@ -23,6 +23,16 @@ def with_role_replaced(grants: frozenset[Grant], old: str, new: str) -> frozense
     )
 
 
+def role_in_use(name: str, dependents: list[str]) -> ProgrammingError:
+    """The error of DROP ROLE."""
+    return ProgrammingError(
+        f'role "{name}" cannot be dropped because some objects depend on it',
+        sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
+        detail="\n".join(dependents[:100]),
+        hint="Use REASSIGN OWNED and DROP OWNED first.",
+    )
+
+
 class RoleChanges:
     """The state of one statement that `user` executes.
 
@@ -144,12 +154,7 @@ class RoleChanges:
                 continue
             self._require_removable(name, "drop")
             if dependents := self._dependents(name):
-                raise ProgrammingError(
-                    f'role "{name}" cannot be dropped because some objects depend on it',
-                    sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
-                    detail="\n".join(dependents[:100]),
-                    hint="Use REASSIGN OWNED and DROP OWNED first.",
-                )
+                raise role_in_use(name, dependents)
             roles = {
                 role.name: replace(role, member_of={of: admin for of, admin in role.member_of.items() if of != name})
                 for role in self._members(name)

@@ -20,11 +20,11 @@ from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.routine_names import ROUTINE_KINDS, read_routine_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import access_actions as actions
-from exdbsql.schema.model.access import ATTRIBUTES, access_from_wire
+from exdbsql.schema.model.access import ATTRIBUTES, LARGE_OBJECT, access_from_wire
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.schema_objects import PARTS
-from exdbsql.schema.types.sql_types import TIMESTAMPTZ
+from exdbsql.schema.types.sql_types import OID, TIMESTAMPTZ
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.values.session_zone import in_utc
 
@@ -52,7 +52,7 @@ def is_access_statement(reader: TokenReader) -> bool:
             return False
         case ["grant" | "revoke" | "reassign" | "restore", *_] | ["drop", "owned", *_] | ["alter", "default", *_]:
             return True
-        case ["create" | "alter" | "drop", "role" | "user" | "group", *_]:
+        case ["create" | "alter" | "drop", "role" | "user" | "group", *_] | ["alter", "large", "object", *_]:
             return True
         case ["alter", kind, *_] if kind in (*_OWNED_KINDS, "materialized"):
             at = 3 if kind == "materialized" else 2
@@ -65,6 +65,12 @@ def is_access_statement(reader: TokenReader) -> bool:
             tokens = list(takewhile(bool, map(reader.peek, count())))
             return any(a and b and a.is_word("owner") and b.is_word("to") for a, b in pairwise(tokens))
     return False
+
+
+def read_oid(reader: TokenReader) -> int:
+    """Consume the number of a large object."""
+    oid: int = OID.parse(str(reader.integer("an OID")))
+    return oid
 
 
 class AccessParser:
@@ -104,6 +110,11 @@ class AccessParser:
             return "drop owned", actions.DropOwned(self._roles(), self._cascade())
         if kind == "default":
             return "alter default privileges", self._defaults()
+        if kind == "large":
+            reader.expect("object")
+            oid = read_oid(reader)
+            reader.expect("owner", "to")
+            return "alter large object", actions.SetOwner(LARGE_OBJECT, str(oid), self._role())
         if kind == "materialized":
             reader.expect("view")
             return "alter materialized view", self._owner("table")
@@ -309,6 +320,9 @@ class AccessParser:
             return kind, ()
         if kind == "language" and isinstance(reader, ResolvingReader):  # In a logged text, the statement has no effect.
             return kind, self._list(reader.name)
+        if kind == "large" and isinstance(reader, ResolvingReader):
+            reader.expect("object")
+            return LARGE_OBJECT, self._list(lambda: str(read_oid(reader)))
         while not (reader.next_is("to") or reader.next_is("from")):
             reader.take()
         return kind, ()

@@ -26,6 +26,7 @@ SUPERUSER: Final = "exdb"
 PUBLIC: Final = "public"
 """The grantee that stands for every role. No role can have this name."""
 
+LARGE_OBJECT: Final = "large object"
 ROUTINE_KINDS: Final = ("function", "procedure", "aggregate", "operator")
 SIGNATURE_SEPARATOR: Final = "\x00"
 """In the key of a routine, stands between its stored name and its signature. No name contains it."""
@@ -37,6 +38,7 @@ PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
     "sequence": ("SELECT", "UPDATE", "USAGE"),
     "type": ("USAGE",),
     "language": ("USAGE",),
+    LARGE_OBJECT: ("SELECT", "UPDATE"),
     **dict.fromkeys(("extension", "collation", "statistics"), ()),
     "schema": ("USAGE", "CREATE"),
     "database": ("CREATE", "TEMPORARY", "CONNECT"),

@@ -3,16 +3,17 @@
 Unlike :mod:`exdbsql.schema.model.script`, the text has ordinary names, and includes owners and privileges.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
-from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Grant, ObjectKey, initial_acl
+from exdbsql.schema.model.access import PUBLIC, ROUTINE_KINDS, SUPERUSER, Access, Grant, ObjectKey, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.extensions import create_extension_sql
+from exdbsql.schema.model.large_objects import PAGE_BYTES, LargeObject
 from exdbsql.schema.model.printer import add_foreign_key_sql, check_sql
 from exdbsql.schema.model.routine_printer import routine_name_sql
 from exdbsql.schema.model.routine_script import triggers_sql
@@ -22,6 +23,7 @@ from exdbsql.schema.model.table import CommentKey, Table, TableKind, View
 from exdbsql.schema.types.domain_types import Domain
 
 _SETTINGS: Final = ("SET client_encoding = 'UTF8';", "SET search_path = public;", "SET TIME ZONE 'UTC';")
+_PUT_BYTES: Final = 256 * 1024
 _KINDS_IN_GRANT: Final = {"VIEW": "TABLE", "AGGREGATE": "FUNCTION"}
 
 
@@ -155,6 +157,36 @@ class DumpScript:
         yield from _changes(
             f"{_KINDS_IN_GRANT.get(kind, kind)} {name.replace('(*)', '()') if routine else name}", initial, grants
         )
+
+
+def large_object_script(
+    access: Access, database: int, metadata: Iterable[tuple[Any, ...]], pages: Iterable[tuple[Any, ...]]
+) -> Iterator[str]:
+    """The statements that create the large objects of a database from the rows of the two system tables."""
+    for one in map(LargeObject._make, metadata):
+        if one.database == database:
+            target, (owner, grants) = f"LARGE OBJECT {one.oid}", one.acl(access)
+            yield f"SELECT pg_catalog.lo_create('{one.oid}');"
+            if owner != SUPERUSER:
+                yield f"ALTER {target} OWNER TO {quote_name(owner)};"
+            yield from _changes(target, initial_acl(one.key.kind, owner).grants, grants)
+            if one.comment:
+                yield f"COMMENT ON {target} IS {quote_text(one.comment)};"
+            if one.size:  # The object may end with a hole.
+                yield _put(one.oid, one.size - 1, b"\0")
+    current, start, run = 0, 0, bytearray()
+    for _, oid, number, data in (page for page in pages if page[0] == database):
+        if (oid, number * PAGE_BYTES) != (current, start + len(run)) or len(run) >= _PUT_BYTES:
+            if run:
+                yield _put(current, start, run)
+            current, start, run = oid, number * PAGE_BYTES, bytearray()
+        run += data
+    if run:
+        yield _put(current, start, run)
+
+
+def _put(oid: int, start: int, data: bytes | bytearray) -> str:
+    return f"SELECT pg_catalog.lo_put('{oid}', {start}, '\\x{data.hex()}');"
 
 
 def _loadable(table: Table) -> Table:

@@ -7,7 +7,7 @@ logged and backed up like any others.
 from typing import Final
 
 from exdbsql.schema.model.table import REPLICATED, Column, StorageOption, Table, UniqueKey
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, TEXT, SqlType
 
 
 def _table(table_id: int, name: str, storage: StorageOption, key_width: int, /, **types: SqlType) -> Table:
@@ -28,4 +28,27 @@ COUNTED_TABLES: Final = _table(-3, "exdb_counted_tables", "memory", 1, table_id=
 UPDATE_COUNTS: Final = _table(-4, "exdb_update_counts", "auto", 2, table_id=BIGINT, packed_key=BYTEA, count=BIGINT)
 """How often each row of those tables has been updated since. A count of 0 has no row."""
 
-SYSTEM_TABLES: Final = {table.id: table for table in (ASSIGNED_IDS, OUTCOMES, COUNTED_TABLES, UPDATE_COUNTS)}
+LARGE_OBJECTS: Final = _table(
+    -5, "pg_largeobject_metadata", "auto", 2,
+    database=BIGINT, oid=BIGINT, owner=BIGINT, size=BIGINT, revision=BIGINT, grants=BYTEA, comment=TEXT,
+)  # fmt: skip
+"""See :class:`~exdbsql.schema.model.large_objects.LargeObject`."""
+
+LARGE_OBJECT_PAGES: Final = _table(
+    -6, "pg_largeobject", "auto", 3, database=BIGINT, oid=BIGINT, page=BIGINT, data=BYTEA
+)
+
+LARGE_OBJECT_TABLES: Final = frozenset((LARGE_OBJECTS.name, LARGE_OBJECT_PAGES.name))
+
+LARGE_OBJECT_FUNCTIONS: Final = frozenset(
+    (
+        *("lo_creat", "lo_create", "lo_from_bytea", "lo_get", "lo_put", "lo_unlink", "lo_open", "lo_close", "loread"),
+        *("lowrite", "lo_lseek", "lo_lseek64", "lo_tell", "lo_tell64", "lo_truncate", "lo_truncate64"),
+    )
+)
+"""The functions through which SQL uses these two tables."""
+
+SYSTEM_TABLES: Final = {
+    table.id: table
+    for table in (ASSIGNED_IDS, OUTCOMES, COUNTED_TABLES, UPDATE_COUNTS, LARGE_OBJECTS, LARGE_OBJECT_PAGES)
+}

@@ -3,7 +3,7 @@
 import tempfile
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
-from itertools import groupby
+from itertools import chain, groupby
 from operator import itemgetter
 from pathlib import Path
 from typing import Final
@@ -17,9 +17,10 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.query.binder.system.catalog_source import BoundSource
 from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.schema.base.identifiers import quote_names
-from exdbsql.schema.model.dump_script import DumpScript
+from exdbsql.schema.model.dump_script import DumpScript, large_object_script
+from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS
 from exdbsql.schema.model.table import Table, TableKind
-from exdbsql.schema.types.codec import unpack_tuples
+from exdbsql.schema.types.codec import pack, unpack_tuples
 
 COPY_BYTES: Final = 4 << 20
 """A COPY into a replicated table ends after this much text, because a cluster limits the size of a transaction."""
@@ -36,9 +37,13 @@ def write_dump(connection: Connection, write: Callable[[bytes], object], progres
             database = name if name in dictionary.databases else ""
             script = DumpScript(dictionary, database)
             _write_statements(write, script.before_rows())
-            for data in _rows(backup, script, FileSpool(Path(folder))):
+            waiting = _WaitingRows(FileSpool(Path(folder)))
+            for data in _rows(backup, script, waiting):
                 write(data)
             _write_statements(write, script.after_rows(dict(backup.manifest.sequences)))
+            metadata, pages = (chain.from_iterable(waiting.of(one.id)) for one in (LARGE_OBJECTS, LARGE_OBJECT_PAGES))
+            oid = dictionary.oid_of.database(database)
+            _write_statements(write, large_object_script(dictionary.access, oid, metadata, pages))
     others = [other or info.database for other in sorted(dictionary.databases) if other != database]
     warnings = [f"other databases are not included: {', '.join(others)}"] if others else []
     if info.cluster_id and any(table.kind is not TableKind.REPLICATED for table in script.tables):
@@ -53,20 +58,36 @@ def _write_statements(write: Callable[[bytes], object], statements: Iterable[str
         write(f"{statement}\n\n".encode())
 
 
-def _rows(backup: BackupFile, script: DumpScript, spool: FileSpool) -> Iterator[bytes]:
+class _WaitingRows:
+    """Keeps chunks of the backup on disk until it is their table's turn."""
+
+    def __init__(self, spool: FileSpool) -> None:
+        self._spool = spool
+        self._positions: dict[int, list[int]] = defaultdict(list)
+
+    def add(self, chunk: bytes) -> None:
+        self._positions[unpack_tuples(chunk)[1]].append(len(self._spool))
+        self._spool.append(chunk)
+
+    def of(self, table_id: int) -> Iterator[Iterable[tuple[object, ...]]]:
+        return (unpack_tuples(self._spool[at])[3] for at in self._positions.pop(table_id, ()))
+
+
+def _rows(backup: BackupFile, script: DumpScript, waiting: _WaitingRows) -> Iterator[bytes]:
     """Replicated tables come in the order of the backup. The others wait until the tables that they reference are done."""
     tables = {table.id: table for table in script.tables}
     chunks = (unpack_tuples(chunk) for chunk, count in backup.chunks(REPLICATED) if count)
     for table_id, group in groupby(chunks, itemgetter(1)):
         if table_id in tables:
             yield from _copy(script, tables[table_id], (chunk[3] for chunk in group))
-    waiting: dict[int, list[int]] = defaultdict(list)
+        elif table_id in (LARGE_OBJECTS.id, LARGE_OBJECT_PAGES.id):
+            for one in group:
+                waiting.add(pack(one))
     for chunk, count in backup.chunks(backup.manifest.info.node_id):
         if count:
-            waiting[unpack_tuples(chunk)[1]].append(len(spool))
-            spool.append(chunk)
+            waiting.add(chunk)
     for table in script.tables:
-        yield from _copy(script, table, (unpack_tuples(spool[at])[3] for at in waiting.pop(table.id, ())))
+        yield from _copy(script, table, waiting.of(table.id))
 
 
 def _copy(script: DumpScript, table: Table, batches: Iterable[Iterable[tuple[object, ...]]]) -> Iterator[bytes]:

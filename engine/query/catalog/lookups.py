@@ -21,6 +21,7 @@ from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions
 from exdbsql.engine.query.catalog.schema_objects import ObjectFunctions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
+from exdbsql.engine.txn.system.large_objects import LargeObjects
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import split_name
@@ -155,8 +156,11 @@ class Lookups(PartitionLookups, ObjectFunctions):
             self._shown[name] = descriptions_in(self._source, name, partial(self.name, "regtype"))
         return self._shown[name].get(oid)
 
-    def obj_description(self, oid: int, catalog: str | None = None) -> str | None:
+    def obj_description(self, transaction: Any, oid: int, catalog: str | None = None) -> str | None:
         """The comment on an object."""
+        if catalog == "pg_largeobject":
+            one = LargeObjects(transaction).find(oid)
+            return None if one is None else one.comment or None
         catalogs = (
             [catalog] if catalog else ["pg_class", "pg_type", "pg_constraint", "pg_namespace", "pg_proc", "pg_trigger"]
         )

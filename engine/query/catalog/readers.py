@@ -9,8 +9,9 @@ import re
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.query.catalog.row_functions import live_rows, session_rows, source_rows
+from exdbsql.engine.query.catalog.row_functions import live_rows, row_function, session_rows, source_rows
 from exdbsql.engine.query.catalog.source import CatalogSource
+from exdbsql.engine.txn.system.large_objects import may_have_objects
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.catalogs.declarations import SystemRelation
 from exdbsql.schema.errors import ProgrammingError
@@ -122,7 +123,14 @@ class CatalogReader:
     def __call__(self, transaction: Any) -> _Rows:
         """All rows."""
         own, system = self._sources(transaction)
-        return self._current(transaction, self._rows(transaction, (own, system and system.once(_all_relations))))
+        rows = self._current(transaction, self._rows(transaction, (own, system and system.once(_all_relations))))
+        return rows + self._of_large_objects(transaction) if self._relation.of_large_objects else rows
+
+    def _of_large_objects(self, transaction: Any, oid: int | None = None) -> _Rows:
+        if transaction is None or not may_have_objects(transaction):
+            return []
+        relation, source = self._relation, self._source if oid is None else self._source.about(oid)
+        return [(*row, relation.oid) for row in row_function(relation.of_large_objects)(source, transaction)]
 
     def of_session(self, settings: Any) -> _Rows:
         """All rows of a relation that the session computes."""
@@ -140,6 +148,8 @@ class CatalogReader:
                 if len(self._found) < _KEPT_LOOKUPS and not self._relation.live and (found.rows or type(value) is int):
                     self._found[role, column, value] = found
             rows += self._current(transaction, found)
+            if self._relation.of_large_objects:
+                rows += [row for row in self._of_large_objects(transaction, value) if row[column] == value]
         return rows
 
     def in_array(self, transaction: Any, column: int, values: Array | None) -> _Rows:

@@ -20,7 +20,7 @@ from exdbsql.engine.query.ir.statements import (
     Update,
     as_tuple,
 )
-from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, uses_large_objects
 from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.schema.base.lock_modes import PROBE, REPLACED, UPDATED
 from exdbsql.schema.model.partition_references import keys_to_rows
@@ -51,7 +51,7 @@ def conflict_mode(conflict: OnConflict, store: TableStore) -> int:
 
 def calls_volatile(value: object) -> bool:
     """Whether plans or expressions call a volatile routine."""
-    return any(routine.volatility == "volatile" for routine in called_routines(value))
+    return uses_large_objects(value) or any(routine.volatility == "volatile" for routine in called_routines(value))
 
 
 def reads_tables(clauses: object) -> bool:
@@ -77,7 +77,7 @@ def is_observed(bound: BoundStatement, catalog: Catalog) -> bool:
     if bound.is_batch:  # COPY must know the line at which a routine fails.
         return bound.has_triggers or any(called_routines(evaluated_parts(bound)))
     if not catalog.dictionary.routines:
-        return False
+        return uses_large_objects(evaluated_parts(bound))
     # Any routine may call a volatile one. That matters once a row is written, or was read in order to be replaced.
     if all(isinstance(change, Insert) and change.conflict is None for change in bound.changes):
         exposed = as_tuple(tuple((change.returning, change.row) for change in bound.changes))

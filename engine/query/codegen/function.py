@@ -17,7 +17,7 @@ from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.statements import BoundStatement
-from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, locks_rows
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, locks_rows, uses_large_objects
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.engine.txn.statement_start import with_statement_start
 from exdbsql.schema.base.decimal_context import NumericContext
@@ -47,6 +47,7 @@ def compile_statement(
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
     # Any routine may call a volatile one, and so move the snapshot under a statement that writes or locks.
     acts = bool(routines and (bound.changes or locks_rows(evaluated_parts(bound))))
+    acts = acts or uses_large_objects(evaluated_parts(bound))
     needs_start = acts or any(routine.volatility == "volatile" for routine in routines)
     if needs_start or bound.reads_statement_start:
         use_statement_reads(module, bound)

@@ -33,6 +33,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.ir.statements import BoundStatement, as_tuple
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.system_tables import LARGE_OBJECT_FUNCTIONS
 
 _PARTIAL_FUNCTIONS: Final = frozenset(
     (
@@ -106,6 +107,11 @@ def called_routines(value: Any) -> Iterator[Routine]:
                 yield item.routine.routine
         elif isinstance(item, AggregateCall) and item.machine is not None:
             yield from called_routines((item.machine.step, item.machine.final))
+
+
+def uses_large_objects(value: Any) -> bool:
+    """Whether a function on large objects is called. Like a volatile routine, it may write and move the snapshot."""
+    return any(type(item) is Call and item.name in LARGE_OBJECT_FUNCTIONS for item in walk(value))
 
 
 def _is_volatile_routine(item: object) -> bool:

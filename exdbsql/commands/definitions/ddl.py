@@ -7,6 +7,7 @@ from functools import partial
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.definitions.create_table_like import create_table_like
+from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
 from exdbsql.commands.definitions.routine_ddl import check_code, with_session_settings
 from exdbsql.commands.planning.statement_cache import DdlText
@@ -87,21 +88,25 @@ def _cancellably(session: CommandSession, work: Callable[[Transaction], None], t
 
 
 def _execute_in_block(statement: DdlStatement, transaction: Transaction) -> None:
+    before = transaction.below
     transaction.execute_ddl(statement)
+    follow_ddl(transaction, statement, before)
 
 
 def _execute_alone(database: CommandDatabase, statement: DdlStatement, transaction: Transaction) -> None:
     """Nothing depends on the snapshot yet, so the statement takes a new one if its table has just been altered."""
+    before = transaction.below
     while True:
         try:
             transaction.execute_ddl(statement)
             database.rehearse(transaction)  # here it counts towards the statement's timeout
-            return
+            break
         except ConflictError:
             snapshot = transaction.snapshot
             transaction.refresh()
             if transaction.snapshot == snapshot:
                 raise
+    follow_ddl(transaction, statement, before)
 
 
 def _change_both_sorts(
@@ -118,7 +123,7 @@ def _change_both_sorts(
         before = transaction.temporary
         try:
             transaction.execute_ddl(replace(temporary, role=statement.role))
-            transaction.execute_ddl(statement)
+            _execute_in_block(statement, transaction)
         except BaseException:
             transaction.temporary = before
             raise

@@ -19,7 +19,7 @@ from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.ddl.access import AccessParser
 from exdbsql.schema.ddl.resolution import ResolvingReader
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
-from exdbsql.schema.model.access import PUBLIC
+from exdbsql.schema.model.access import PUBLIC, Access
 from exdbsql.schema.model.access_actions import AccessAction, AlterDefaults, GrantPrivileges, GrantRoles, SetOwner
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.sqlstate import INVALID_CATALOG_NAME, SYNTAX_ERROR
@@ -81,13 +81,7 @@ def has_effect(session: CommandSession, database: CommandDatabase, change: Acces
         database.replication.read_mark()  # a REVOKE must see the GRANT that another node has committed
     before = session.dictionary if is_temporary or is_mixed else session.permanent_dictionary
     after, notices = change_access(before, change)
-    for role in _named_roles(action):
-        if role != PUBLIC and role not in before.access.roles:
-            if _revokes(action) and not _loads_dump(session) and role not in session.skipped_roles:
-                before.access.role(role)  # It raises 42704.
-            session.skipped_roles.add(role)
-    for notice in dict.fromkeys(notices):
-        _notice(session, notice)
+    report_change(session, action, before.access, notices)
     if isinstance(action, GrantPrivileges) and action.kind == "language" and after is not before:
         try:
             database.require_level(LEVEL_3_DDL, "a privilege on a language")
@@ -95,6 +89,17 @@ def has_effect(session: CommandSession, database: CommandDatabase, change: Acces
             _notice(session, "WARNING: privileges on languages need all nodes to be upgraded, skipping")
             return False
     return after is not before or before.access != session.engine.dictionary.access
+
+
+def report_change(session: CommandSession, action: AccessAction, access: Access, notices: list[str]) -> None:
+    """Send the notices of a statement. Outside a dump, REVOKE from an unknown role is an error."""
+    for role in _named_roles(action):
+        if role != PUBLIC and role not in access.roles:
+            if _revokes(action) and not _loads_dump(session) and role not in session.skipped_roles:
+                access.role(role)  # It raises 42704.
+            session.skipped_roles.add(role)
+    for notice in dict.fromkeys(notices):
+        _notice(session, notice)
 
 
 def _named_roles(action: AccessAction) -> tuple[str, ...]:

@@ -60,7 +60,8 @@ from exdbsql.schema.base.isolation_levels import REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
 from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
-from exdbsql.schema.ddl.access import LOOKAHEAD, is_access_statement
+from exdbsql.schema.ddl.access import LOOKAHEAD, is_access_statement, read_oid
+from exdbsql.schema.ddl.comments import read_comment_text
 from exdbsql.schema.ddl.storage import accept_tablespace
 from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_commit
 from exdbsql.schema.errors import ProgrammingError
@@ -68,6 +69,14 @@ from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.table import OnCommit, StorageOption
 from exdbsql.schema.types.sql_types import INTERVAL
 from exdbsql.schema.types.token_reader import TokenReader
+
+
+@dataclass(frozen=True, slots=True)
+class CommentOnLargeObject:
+    """``COMMENT ON LARGE OBJECT``, which changes a row."""
+
+    oid: int
+    text: str | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -288,6 +297,7 @@ Control = (
     | AlterCluster
     | NoEffect
     | AccessText
+    | CommentOnLargeObject
 )
 
 
@@ -296,6 +306,12 @@ def _one_of(reader: TokenReader, *words: str) -> str:
     if token is None:
         raise reader.syntax_error(expected=" or ".join(words).upper())
     return token.value
+
+
+def _comment(reader: TokenReader) -> Control | None:
+    if not reader.accept("on", "large", "object"):
+        return None
+    return CommentOnLargeObject(read_oid(reader), read_comment_text(reader))
 
 
 def _modes(reader: TokenReader) -> Modes:
@@ -636,6 +652,7 @@ _READERS: dict[str, Callable[[TokenReader], Control | None]] = {
     "show": _show,
     "create": _create,
     "refresh": read_refresh,
+    "comment": _comment,
     "truncate": _truncate,
     "copy": read_copy,
     "prepare": read_prepare,

@@ -14,6 +14,7 @@ from functools import partial
 from time import monotonic
 from typing import Any, Final
 
+from exdbsql.cluster.features import SYSTEM_ROWS
 from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.locks.server import RECONNECT_S
 from exdbsql.cluster.locks.table import LockRequest, Space
@@ -107,6 +108,14 @@ class SessionCoordination(SessionLocks):
         """Run a method of `ids` for an SQL function."""
         self.active = self.ids.is_used = True
         return self._running.shielded(getattr(self.ids, method), transaction, *arguments)
+
+    def before_large_object_write(self) -> None:
+        """Raise an error unless this node can commit changes of large objects."""
+        if self.database.system_keeper.is_detached:
+            raise ClusterError("a detached node cannot change large objects")
+        if self.database.replication is not None:
+            self.require_quorum()
+            self._running.shielded(self.database.require_level, SYSTEM_ROWS, "a large object")
 
     def counts_updates(self, store: TableStore) -> bool:
         """Begin the update counts of a table if that is possible. Return whether this node's commits write them."""

@@ -23,7 +23,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.ddl_statements import DdlStatement
-from exdbsql.schema.model.system_tables import COUNTED_TABLES
+from exdbsql.schema.model.system_tables import COUNTED_TABLES, LARGE_OBJECTS
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.locking.coordination import SessionCoordination
@@ -249,6 +249,8 @@ class Committer:
         """Commit with the steps that notifications, temporary tables, disks and clusters add."""
         temporary = self._block.temporary
         before = temporary.catalog
+        if self._engine.tables_by_id[LARGE_OBJECTS.id] in transaction.by_table:  # The node may have detached since.
+            self._locks.before_large_object_write()
         if transaction.position < self._engine.head[1] - WINDOW // 2 and transaction.isolation == READ_COMMITTED:
             refresh(self._block, transaction)  # certification would find the snapshot too old
         try:

@@ -86,7 +86,7 @@ def _call(binder: ExpressionBinder, node: syntax.Call, overloads: Overloads, res
     args = [binder.bind(a) for a in node.args]
     if name in INQUIRIES and len(args) == len(overloads[0]) - 1:
         args.insert(0, CURRENT_USER)
-    slots = ["txn"] * name.endswith("_size") + [f"{{{i}}}" for i in range(len(args))]
+    slots = ["txn"] * name.endswith(("_size", "obj_description")) + [f"{{{i}}}" for i in range(len(args))]
     template = f"{name}({', '.join(slots)})"
     candidates = [Function(name, types, result, template, strict=name != "format_type") for types in overloads]
     types = [a.type for a in args]
