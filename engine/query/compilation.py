@@ -122,7 +122,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         call, stream = variants.call, fast_path(_stream_of_variants, variants, bound, database)
         read = fast_path(_read_of_variants, variants, placeholders, context.slots, count, database)
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
-    uses_objects = uses_large_objects(evaluated_parts(bound))
+    uses_objects = uses_large_objects(bound)
     calls_volatile = uses_objects or any(routine.volatility == "volatile" for routine in routines)
     returns_rows = bound.query is not None or bound.columns
     is_query = bound.kind == "select" and not bound.changes

@@ -40,10 +40,10 @@ def write_dump(connection: Connection, write: Callable[[bytes], object], progres
             waiting = _WaitingRows(FileSpool(Path(folder)))
             for data in _rows(backup, script, waiting):
                 write(data)
-            _write_statements(write, script.after_rows(dict(backup.manifest.sequences)))
             metadata, pages = (chain.from_iterable(waiting.of(one.id)) for one in (LARGE_OBJECTS, LARGE_OBJECT_PAGES))
             oid = dictionary.oid_of.database(database)
             _write_statements(write, large_object_script(dictionary.access, oid, metadata, pages))
+            _write_statements(write, script.after_rows(dict(backup.manifest.sequences)))
     others = [other or info.database for other in sorted(dictionary.databases) if other != database]
     warnings = [f"other databases are not included: {', '.join(others)}"] if others else []
     if info.cluster_id and any(table.kind is not TableKind.REPLICATED for table in script.tables):

@@ -5,13 +5,13 @@ from collections.abc import Iterable
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.roles import acl_items
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
-from exdbsql.engine.txn.system.large_objects import LargeObjects, may_have_objects
+from exdbsql.engine.txn.system.large_objects import LargeObjects
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.large_objects import LargeObject
 
 
 def _listed(source: CatalogSource, txn: Transaction | None) -> Iterable[LargeObject]:
-    if txn is None or not may_have_objects(txn):
+    if txn is None:
         return ()
     objects = LargeObjects(txn)
     return filter(None, [objects.find(source.key)]) if isinstance(source.key, int) else objects

@@ -77,7 +77,7 @@ def is_observed(bound: BoundStatement, catalog: Catalog) -> bool:
     if bound.is_batch:  # COPY must know the line at which a routine fails.
         return bound.has_triggers or any(called_routines(evaluated_parts(bound)))
     if not catalog.dictionary.routines:
-        return uses_large_objects(evaluated_parts(bound))
+        return uses_large_objects(bound)
     # Any routine may call a volatile one. That matters once a row is written, or was read in order to be replaced.
     if all(isinstance(change, Insert) and change.conflict is None for change in bound.changes):
         exposed = as_tuple(tuple((change.returning, change.row) for change in bound.changes))

@@ -47,7 +47,7 @@ def compile_statement(
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
     # Any routine may call a volatile one, and so move the snapshot under a statement that writes or locks.
     acts = bool(routines and (bound.changes or locks_rows(evaluated_parts(bound))))
-    acts = acts or uses_large_objects(evaluated_parts(bound))
+    acts = acts or uses_large_objects(bound)
     needs_start = acts or any(routine.volatility == "volatile" for routine in routines)
     if needs_start or bound.reads_statement_start:
         use_statement_reads(module, bound)

@@ -155,6 +155,7 @@ def test_dump(con):
     expected, parts = run(con, f"SELECT lo_truncate(lo_open(1, {WRITE}), 20480); {LISTING}").fetchall(), []
     write_dump(con, parts.append, lambda *_: None)
     with Database("copy", Engine(Dictionary())) as copy:
+        run(copy.connect(), "CREATE ROLE ann; CREATE ROLE bob")
         assert run(copy.connect(), b"".join(parts).decode() + LISTING).fetchall() == expected
     with pytest.raises(exdbsql.NotSupportedError, match="large objects in a start-up schema"):
         load_startup_schema(b"".join(parts).decode())
@@ -164,14 +165,22 @@ def test_discarded_objects_are_saved(database, tmp_path):
     assert "lo_put('1', 0, '\\x616263')" in save_replicated(database.engine, tmp_path).read_text()
 
 
-def test_a_transaction_exceeds_the_memory_limit(tmp_path):
-    with closing(exdbsql.connect(tmp_path / "db", memory_limit=4 << 20)) as con:
+def test_a_transaction_exceeds_the_memory_limit(tmp_path, monkeypatch):
+    monkeypatch.setattr("exdbsql.api._runtime", None)
+    exdbsql.init_runtime(is_disk=True)
+
+    def opened():
+        return exdbsql.open_database("big", Dictionary(), is_disk=True, db_segment_size=4 << 20, state_dir=tmp_path)
+
+    with opened() as database:
+        con = database.connect()
         run(con, f"BEGIN; SELECT lo_open(lo_create(1), {WRITE})")
         for number in range(40):
             con.execute("SELECT lowrite(0, ?)", (bytes([number]) * 250_000,))
         assert value(con, f"SELECT lo_truncate(0, 9000001); SELECT loread(lo_open(1, {READ}), 1)") == bytes(1)
         run(con, "COMMIT")
-    with closing(exdbsql.connect(tmp_path / "db", memory_limit=4 << 20)) as con:
+    with opened() as database:
+        con = database.connect()
         assert value(con, "SELECT lo_get(1, 8999999, 9)") == bytes([35, 36])
         assert value(con, "SELECT lo_unlink(1), lo_create(1); SELECT count(*) FROM pg_largeobject") == 0
 
