@@ -17,7 +17,7 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo check test lint types layers unit test-slow test-disk test-matrix test-threads install-clients test-clients test-applications test-integrations conformance compiled test-compiled soak bench bench-cluster clean help
+.PHONY: demo check test lint types layers unit test-slow test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-applications test-integrations conformance compiled test-compiled soak bench bench-cluster clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
@@ -108,6 +108,9 @@ install-clients: $(CLIENTS)/.installed
 
 test-clients: install-clients
 	PATH="$(abspath $(BIN)):$$PATH" NODE_PATH=$(CLIENTS)/node_modules $(BIN)/python -m pytest -q tests/clients
+
+test-postgresql-18: $(INSTALLED)
+	$(BIN)/python -m pytest -q tests/clients/test_postgresql_18.py
 
 test-applications: $(INSTALLED)
 	$(BIN)/python -m tests.applications $(APPLICATIONS)

@@ -27,8 +27,10 @@ class PostgresServer:
     With `primary_port`, the server is a streaming standby of the server on that port.
     """
 
-    def __init__(self, port: int | None = None, settings: Sequence[str] = (), primary_port: int = 0) -> None:
-        binaries = find_binaries()
+    def __init__(
+        self, port: int | None = None, settings: Sequence[str] = (), primary_port: int = 0, binaries: Path | None = None
+    ) -> None:
+        binaries = binaries or find_binaries()
         self._as = unprivileged_user()
         self._folder = Path(tempfile.mkdtemp(prefix="pgbench", dir="/tmp"))
         if self._as:

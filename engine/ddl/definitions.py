@@ -16,6 +16,7 @@ from exdbsql.engine.ddl.stores import indexes_for, new_store
 from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.row_counts import RowCountsByDatabase
 from exdbsql.engine.mvcc.table import TableStore, footprint_of, shape_of
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.txn.certification import CertificationHistory
@@ -61,6 +62,7 @@ class SchemaOwner(Protocol):
     head: tuple[int, int]
     memory_limit: int | None
     memory_used: int
+    row_counts: RowCountsByDatabase
     unpruned: dict[TableStore, None]
     converting: dict[TableStore, None]
     links: ForeignKeyGraph
@@ -270,6 +272,8 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
         database.rebuilt_at = max(database.rebuilt_at, store.rebuilt_at)
     for store in triggered:
         store.renamed_at = version
+    for store in schema_change.dropped:
+        database.row_counts.retire(store, schema_change.stores.get(store.definition.id))
     database.tables_by_id = schema_change.stores
     database.tables = schema_change.tables
     database.links = schema_change.links
@@ -282,6 +286,7 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
     for name in database.dictionary.databases:
         if name not in made.databases:
             database.on_database_removed(name)
+            database.row_counts.forget(name)
     database.dictionary = made
 
 

@@ -62,6 +62,7 @@ class Storage:
     ) -> None:
         """Take possession of the folder. Errors are those of :class:`~exdbsql.engine.log.wal.WriteAheadLog`."""
         self.engine = Database(Dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
+        self.folder = folder.absolute()
         self._log = WriteAheadLog(folder)
         self._checkpoints = Checkpoints(self._log, self.engine, lambda: self._content)
         self.schema = ""

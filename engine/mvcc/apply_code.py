@@ -91,7 +91,7 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
     scope: dict[str, Any] = {"note_changes": note_changes, "wants_thinning": wants_thinning}
     scope["changes_indexes"] = _compile_changes_indexes(store)
     body: list[str] = []
-    inserts, deletions, updates = cases = [list[str]() for _ in range(3)]
+    inserts, deletions, updates = cases = [[f"store.counts.{kind} += 1"] for kind in ("inserted", "deleted", "updated")]
     for number, index in enumerate([*store.indexes.values(), *filter(None, [store.primary])]):
         scope[f"index{number}"] = index
         for lines, more in zip(cases, _index_lines(index, f"index{number}"), strict=True):

@@ -53,6 +53,7 @@ from exdbsql.engine.mvcc.journal import Journal, Journals
 from exdbsql.engine.mvcc.memory import ROW_BYTES, row_size_function, rows_size_function
 from exdbsql.engine.mvcc.recent_commits import RecentCommits, keys_since
 from exdbsql.engine.mvcc.reservations import Reservations
+from exdbsql.engine.mvcc.row_counts import RowCounts
 from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
 from exdbsql.engine.mvcc.scan_replay import ChangedRow
 from exdbsql.engine.mvcc.sharing import Sharing
@@ -153,6 +154,7 @@ class TableStore(Shortcuts, Storage):
         "changed_at",
         "checked_indexes",
         "costly_indexes",
+        "counts",
         "deferrable_keys",
         "definition",
         "distributed",
@@ -201,6 +203,7 @@ class TableStore(Shortcuts, Storage):
         self._recent: RecentCommits = ()
         self.changed_at = version
         self.apply: Callable[[Any, int, Writes], int] = compile_and_apply
+        self.counts = RowCounts()
         self._credit = 0
         self._has_gone = False
         self._contents: Any = None
@@ -456,6 +459,7 @@ class TableStore(Shortcuts, Storage):
         if not all(writes.values()):  # a deletion, or a row without columns
             deleted = self._delete_many(version, [key for key, row in writes.items() if row is None])
             writes = {key: row for key, row in writes.items() if row is not None} if len(deleted) < len(writes) else {}
+            self.counts.deleted += len(deleted)
             growth -= self.size_of_rows(deleted)
             if len(deleted) > len(rows) + len(writes):
                 self.sharing.clear()
@@ -467,6 +471,7 @@ class TableStore(Shortcuts, Storage):
         if rows and not rows.keys().isdisjoint(writes):
             growth -= self.size_of_rows(map(rows.__getitem__, filter(rows.__contains__, writes)))
             inserted = self._replace_many(version, writes, changes_indexes)
+        self.counts.note(len(writes), 0, len(inserted))
         if inserted:
             self._lengthen_chains(version, inserted, None)
             for index in self._all_indexes():

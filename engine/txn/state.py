@@ -19,6 +19,7 @@ from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
 from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.row_counts import RowCountsByDatabase
 from exdbsql.engine.mvcc.row_ids import RowIds
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.table import TableStore
@@ -118,6 +119,7 @@ class EngineState:
     ) -> None:
         self.dictionary = Dictionary(next_table_id=dictionary.next_table_id)
         self.tables: PersistentMap[str, TableStore] = PersistentMap()
+        self.row_counts = RowCountsByDatabase()
         self.in_force: Definitions | None = Definitions(self.dictionary, self.tables)
         self.tables_by_id = {
             one.id: TableStore(one, 1, sized=memory_limit is not None) for one in SYSTEM_TABLES.values()

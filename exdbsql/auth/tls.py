@@ -34,7 +34,7 @@ class ServerCertificate:
     """
 
     def __init__(self, cert_file: Path, key_file: Path) -> None:
-        self._files = cert_file, key_file
+        self.files = cert_file, key_file
         self._loaded = self._reported = self._file_versions()
         self._context = self._load()
 
@@ -44,7 +44,7 @@ class ServerCertificate:
         if versions != self._loaded:
             try:
                 self._context, self._loaded = self._load(), versions
-                log.info("reloaded certificate %s", self._files[0])
+                log.info("reloaded certificate %s", self.files[0])
             except InterfaceError as error:
                 if versions != self._reported:
                     log.warning("%s; the previous certificate stays in use", error.message)
@@ -53,7 +53,7 @@ class ServerCertificate:
 
     def _file_versions(self) -> list[tuple[int, ...]]:
         try:
-            return [(s.st_ino, s.st_size, s.st_mtime_ns, s.st_ctime_ns) for s in map(os.stat, self._files)]
+            return [(s.st_ino, s.st_size, s.st_mtime_ns, s.st_ctime_ns) for s in map(os.stat, self.files)]
         except OSError:
             return []
 
@@ -62,7 +62,7 @@ class ServerCertificate:
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.options |= ssl.OP_NO_RENEGOTIATION | ssl.OP_NO_TICKET
         context.num_tickets = 0
-        cert_file, key_file = self._files
+        cert_file, key_file = self.files
         try:
             context.load_cert_chain(cert_file, key_file, password="")  # without a password, OpenSSL would prompt
         except OSError as error:

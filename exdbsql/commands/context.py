@@ -108,6 +108,10 @@ class CommandCoordination(Protocol):
 
     waits: bool
 
+    @property
+    def database(self) -> CommandDatabase:
+        """The database of the session."""
+
     def run_ddl(self, transaction: Transaction, work: Callable[[], object], command: str = "") -> None:
         """Run the row work of a transaction's DDL. A cancellation or `statement_timeout` may interrupt it."""
 

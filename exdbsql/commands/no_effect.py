@@ -14,6 +14,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, denied, schema_key
 from exdbsql.schema.model.partition_members import index_subtree_of
 from exdbsql.schema.model.partition_tree import subtree_of
+from exdbsql.schema.model.row_types import system_table
 from exdbsql.schema.model.search_path import Names, missing_schema
 from exdbsql.schema.model.table import IndexDef
 from exdbsql.schema.types.token_reader import TokenReader
@@ -104,7 +105,7 @@ class NoEffect:
 
 def _stored_name(relation: Relation, names: Names) -> str:
     name = names.relation(relation.parts)
-    if not names.is_relation(name):
+    if not (names.is_relation(name) or system_table(name)):
         raise ProgrammingError(
             f'relation "{".".join(relation.parts)}" does not exist',
             sqlstate=states.UNDEFINED_TABLE,
@@ -115,7 +116,7 @@ def _stored_name(relation: Relation, names: Names) -> str:
 
 def _check_columns(relation: Relation, name: str, names: Names) -> None:
     for column in relation.columns:
-        if not names.dictionary.table(name).has_column(column):
+        if not (system_table(name) or names.dictionary.table(name)).has_column(column):
             raise ProgrammingError(
                 f'column "{column}" of relation "{name}" does not exist', sqlstate=states.UNDEFINED_COLUMN
             )

@@ -109,6 +109,7 @@ class NodeProcess:
             frame_limit=config.sql.max_frame_size,
             server_files=config.sql.server_files,
             auth=policy,
+            config_file=str(config.path.absolute()),
             settings={"idle_in_transaction_session_timeout": str(config.sql.idle_in_transaction_session_timeout)},
         )
 

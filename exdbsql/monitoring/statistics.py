@@ -2,7 +2,8 @@
 
 import logging
 from collections import defaultdict, deque
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from time import time
 from typing import Final
 
@@ -22,6 +23,7 @@ class DatabaseCounters:
     rollbacks: int = 0
     conflicts: int = 0
     deadlocks: int = 0
+    reset_at: datetime | None = None
 
 
 class Statistics:
@@ -44,10 +46,21 @@ class Statistics:
         self.sessions = 0
         self._slow_count = 0
         self._databases: dict[str, DatabaseCounters] = {}
+        self._at_reset: dict[str, DatabaseCounters] = {}
 
     def counters_of(self, database: str) -> DatabaseCounters:
         """The counters of a database. The default database has the empty name."""
         return self._databases.setdefault(database, DatabaseCounters())
+
+    def reset(self, database: str) -> None:
+        """Restart the figures of `since_reset`. The totals of the node's metrics must never decrease."""
+        self._at_reset[database] = replace(self.counters_of(database), reset_at=datetime.now(UTC))
+
+    def since_reset(self, database: str) -> DatabaseCounters:
+        """The counters as ``pg_stat_database`` shows them."""
+        now, then = self.counters_of(database), self._at_reset.get(database, DatabaseCounters())
+        ended = now.commits - then.commits, now.rollbacks - then.rollbacks
+        return DatabaseCounters(*ended, now.conflicts - then.conflicts, now.deadlocks - then.deadlocks, then.reset_at)
 
     def totals(self) -> Counters:
         """The sums over all databases."""

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.commands.configuration.setting_definitions import SETTINGS
+from exdbsql.commands.configuration.setting_definitions import find_setting
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -16,7 +16,6 @@ SERVER_VERSION: Final = "15.0"
 EXTENSION_PREFIX: Final = "_pq_."
 
 _NOT_SETTINGS: Final = ("user", "database", "options", "replication")
-_PRIVILEGED: Final = tuple(name for name, setting in SETTINGS.items() if setting.is_privileged)
 _REPORTED: Final = (
     *("application_name", "client_encoding", "DateStyle", "default_transaction_read_only", "integer_datetimes"),
     *("IntervalStyle", "server_encoding", "session_authorization", "standard_conforming_strings", "TimeZone"),
@@ -44,12 +43,13 @@ def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
             given[name.lower()] = value
     settings = session.settings
     of_role = dict(session.dictionary.access.role(settings.session_user).settings)
-    for name in ("session_authorization", "role", *_PRIVILEGED):
+    roles = "session_authorization", "role"
+    for name in (*roles, *(name for name in given if name not in roles and find_setting(name).is_privileged)):
         if name in given:
             settings.set(name, given.pop(name))  # unlike set_defaults, this checks the privileges
     defaults = client_defaults(hub_only=settings.get("hub_only") == "on")
     settings.set_defaults({name: value for name, value in defaults.items() if name not in of_role} | given)
-    settings.report_version(SERVER_VERSION)
+    settings.report(server_version=SERVER_VERSION)
     session.autocommit = True
 
 

@@ -103,7 +103,8 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         self._session.timer.time_all()
         tls = transport.get_extra_info("ssl_object")
         cipher = tls and (tls.cipher()[0], tls.version(), tls.cipher()[2])
-        self._session.client = Client(transport.get_extra_info("peername"), disconnect, self._cancel_by_command, cipher)
+        peer, own = map(transport.get_extra_info, ("peername", "sockname"))
+        self._session.client = Client(peer, disconnect, self._cancel_by_command, cipher, own)
         self._descriptor = transport.get_extra_info("socket").fileno()
         receiver = transport if isinstance(transport, TlsTransport) else self
         self._is_plain = receiver is self and os.name == "posix"

@@ -59,6 +59,7 @@ class SqlService(Scheduler):
         server_files: whether clients may COPY from and to files of this machine.
         auth: the login rules. By default, only clients that are not local need a password.
         settings: the defaults of session settings, where they differ from the built-in ones.
+        config_file: the path that the setting of this name shows.
     """
 
     def __init__(
@@ -72,6 +73,7 @@ class SqlService(Scheduler):
         server_files: bool = False,
         auth: AuthPolicy | None = None,
         settings: Mapping[str, str] | None = None,
+        config_file: str = "",
     ) -> None:
         super().__init__(database, Pools(workers, max_connections + RESERVED_CONNECTIONS))
         self.address = address
@@ -80,7 +82,7 @@ class SqlService(Scheduler):
         self.server_files = server_files
         self.logins: set[Refusable] = set()
         self.authenticator = Authenticator(auth or AuthPolicy(), lambda: database.engine.dictionary.access)
-        self._settings = settings or {}
+        self._settings, self._config_file = settings or {}, config_file
         self.is_stopping = False
         self._stop_lock = new_lock()
         """Only one thread stops the service. Another would wait for work that the ending loop never runs."""
@@ -230,9 +232,24 @@ class SqlService(Scheduler):
         try:
             session.may_use_files = self.server_files
             session.settings.set_defaults(self._settings)
-            session.settings.report_connection_limit(self.max_connections)
+            session.settings.report(**self._reported_settings())
             session.log_in(role, database)
         except BaseException:
             session.close()
             raise
         return session
+
+    def _reported_settings(self) -> dict[str, str]:
+        policy = self.authenticator.policy
+        values = {
+            "authentication_timeout": f"{policy.timeout_s:g}s",
+            "config_file": self._config_file,
+            "max_connections": str(self.max_connections),
+            "superuser_reserved_connections": str(RESERVED_CONNECTIONS),
+        }
+        if isinstance(self.address, Address):
+            values |= {"listen_addresses": self.address.host, "port": str(self.address.port)}
+        if policy.certificate is not None:
+            certificate, key = map(str, policy.certificate.files)
+            values |= {"ssl": "on", "ssl_cert_file": certificate, "ssl_key_file": key}
+        return values

@@ -70,6 +70,8 @@ class Client(NamedTuple):
     cancel: Callable[[], None]
     cipher: tuple[str, str, int] | None = None
     """With TLS, the name of the cipher, the version of the protocol and the bits of the key."""
+    server: object = None
+    """The socket address that the client has connected to."""
 
 
 class SessionRegistry(SessionOwner, Protocol):
@@ -116,7 +118,9 @@ class Session:
         if database.replication is not None:
             self.settings.is_standby = database.replication.is_standby
             if database.replication.hub_only:
-                self.settings.report_hub_only()
+                self.settings.report(hub_only="on")
+        if database.storage is not None:
+            self.settings.report(data_directory=str(database.storage.folder), fsync="on", data_checksums="on")
         locks = SessionCoordination(database, self.settings, self._running, self.notice)
         self.coordination: SessionCoordination = locks
         block = TransactionBlock(database.engine, self.settings, locks, in_cluster=in_cluster)

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.cascades import without_defaults_from, without_uses_of_type
 from exdbsql.schema.changes.object_renames import rename_sequence
 from exdbsql.schema.changes.range_changes import with_range_members
@@ -198,6 +199,7 @@ def no_effect(dictionary: "Dictionary", stmt: NoEffect) -> "Dictionary":
 def comment_on(dictionary: "Dictionary", stmt: CommentOn) -> "Dictionary":
     """The dictionary with the comment set, or taken away."""
     if not dictionary.has_object(stmt.key):
+        refuse_system_relation(stmt.key.name, "a comment on")
         raise _nothing_to_comment(dictionary, stmt.key)
     comments = dictionary.comments
     if comments.get(stmt.key) == stmt.text:

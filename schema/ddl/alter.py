@@ -5,6 +5,7 @@ Schemas, rules and inheritance raise an error that names the feature.
 
 from dataclasses import replace
 
+from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.ddl.constraints import TableDraft, read_table_constraint, skip_expression, within
 from exdbsql.schema.ddl.exclusions import next_is_exclusion, read_exclusion
@@ -39,12 +40,12 @@ from exdbsql.schema.model.ddl_actions import (
 )
 from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.expressions import check_expression, default_expression, generated_expression
-from exdbsql.schema.model.table import IndexDef, UniqueKey
+from exdbsql.schema.model.table import Check, IndexDef, UniqueKey
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import read_declared_type
 
-_CONSTRAINT_WORDS = ("constraint", "primary", "unique", "check", "foreign")
+_CONSTRAINT_WORDS = ("constraint", "primary", "unique", "check", "foreign", "not")
 _FEATURE_WORDS = ("always", "replica", "trigger", "rule", "force", "row", "level", "security", "partition", "schema")
 
 
@@ -133,6 +134,8 @@ def _read_use_index(reader: TokenReader) -> UseIndex | None:
 def _read_add_constraint(reader: TokenReader, table: str) -> AlterAction:
     draft = TableDraft(table)
     read_table_constraint(reader, draft)
+    if draft.not_null:
+        return _add_not_null(reader, draft)
     action = replace(constraints_of(reader, draft)[0], include=tuple(name for name, _ in draft.included))
     token = reader.peek()
     if not reader.accept("not", "valid"):
@@ -140,6 +143,15 @@ def _read_add_constraint(reader: TokenReader, table: str) -> AlterAction:
     if isinstance(action.constraint, UniqueKey | IndexDef):
         raise reader.not_supported("NOT VALID for a PRIMARY KEY or UNIQUE constraint", at=token)
     return replace(action, constraint=replace(action.constraint, is_valid=False))
+
+
+def _add_not_null(reader: TokenReader, draft: TableDraft) -> AlterAction:
+    """PostgreSQL 18's ``ADD NOT NULL column``. With NOT VALID it becomes a CHECK, because old rows may have NULL."""
+    (column,) = draft.not_null
+    if not reader.accept("not", "valid"):
+        return SetNotNull(column, not_null=True)
+    check = Check(next(iter(draft.constraint_names), ""), f"{quote_name(column)} IS NOT NULL", is_valid=False)
+    return AddConstraint(check, no_inherit=draft.no_inherit)
 
 
 def _read_add_column(reader: TokenReader, table: str) -> AddColumn:

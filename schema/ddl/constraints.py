@@ -39,7 +39,8 @@ class TableDraft:
         constraint_names: those that were written, keys and checks.
         generated: of each generated column, its name and the offsets between which the expression stands.
         sequences: of each serial or identity column, its name and the options of its sequence.
-        no_inherit: a CHECK has NO INHERIT.
+        not_null: the columns of the NOT NULL constraints that are written as constraints of the table.
+        no_inherit: a CHECK or NOT NULL has NO INHERIT.
     """
 
     name: str
@@ -54,6 +55,7 @@ class TableDraft:
     exclusions: list[IndexDef] = field(default_factory=list)
     generated: list[tuple[str, int, int]] = field(default_factory=list)
     sequences: list[tuple[str, SequenceOptions]] = field(default_factory=list)
+    not_null: list[str] = field(default_factory=list)
     no_inherit: bool = False
 
     def add_key(self, key: UniqueKey, *, primary: bool) -> None:
@@ -98,6 +100,9 @@ def read_table_constraint(reader: TokenReader, draft: TableDraft) -> bool:
         _read_table_key(reader, draft, name, primary=True, at=token)
     elif reader.accept("unique"):
         _read_table_key(reader, draft, name, primary=False, at=token)
+    elif reader.accept("not", "null"):
+        draft.not_null.append(reader.name("a column name"))
+        draft.no_inherit |= reader.accept("no", "inherit")
     elif named:
         raise reader.syntax_error(expected="PRIMARY KEY, UNIQUE, CHECK, EXCLUDE or FOREIGN KEY")
     else:
@@ -133,6 +138,7 @@ def read_column_constraint(reader: TokenReader, draft: TableDraft, seen: set[str
     if reader.accept("not", "null"):
         _once(reader, token, seen, "not null", against="null", column=column)
         draft.columns[-1] = replace(column, not_null=True)
+        draft.no_inherit |= reader.accept("no", "inherit")
     elif reader.accept("null"):
         _once(reader, token, seen, "null", against="not null", column=column)
     elif reader.accept("default"):

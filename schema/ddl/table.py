@@ -189,7 +189,18 @@ def _read_elements(reader: TokenReader, draft: TableDraft) -> tuple[list[str], l
         if not reader.accept_symbol(","):
             break
     reader.expect_symbol(")")
+    if not clauses:  # With LIKE, the complete statement is read again.
+        _apply_not_null(draft)
     return elements, clauses
+
+
+def _apply_not_null(draft: TableDraft) -> None:
+    positions = {column.name: at for at, column in enumerate(draft.columns)}
+    for name in draft.not_null:
+        if name not in positions:
+            message = f'column "{name}" of relation "{draft.name}" does not exist'
+            raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
+        draft.columns[positions[name]] = replace(draft.columns[positions[name]], not_null=True)
 
 
 def _read_partition_of(reader: TokenReader, name: str) -> CreatePartition | None:
@@ -204,7 +215,7 @@ def _read_partition_of(reader: TokenReader, name: str) -> CreatePartition | None
         while reader.accept_symbol(","):
             actions += _read_partition_element(reader, draft)
         reader.expect_symbol(")")
-    actions += constraints_of(reader, draft)
+    actions += [*constraints_of(reader, draft), *(SetNotNull(column, not_null=True) for column in draft.not_null)]
     table = Table(0, name, TableKind.REPLICATED, ())
     return CreatePartition(table, parent=parent, bound=read_bound(reader), actions=tuple(actions), declares_kind=False)
 

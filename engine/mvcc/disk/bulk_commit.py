@@ -77,14 +77,17 @@ def _plan(store: DiskStore, writes: SpilledWrites) -> Iterator[None]:
         else:
             yield from map(staged.fill, writes.batches())
         writes.progress = Progress(writes.row_count, fits, staged)
+        store.counts.inserted += writes.row_count
         return
-    target, replaced = store._contents.rows, 0
-    for space in (writes.rows, writes.deleted):
+    target, found = store._contents.rows, [0, 0]
+    for at, space in enumerate((writes.rows, writes.deleted)):
         first, last = space.read(count=1)[0], space.read(reverse=True, count=1)[0]
         if first and target.read(first[0], last[0] + b"\0", count=1)[0]:
             for stored_keys, _ in space.batches():
-                replaced += len(stored_keys) - countOf(map(target.get, stored_keys), None)
+                found[at] += len(stored_keys) - countOf(map(target.get, stored_keys), None)
                 yield
+    replaced = sum(found)
+    store.counts.note(writes.row_count, found[1], writes.row_count - replaced)
     fits = fits and store._contents.layouts.tag_of(writes.codec) is not None
     writes.progress = Progress(store.count() + writes.row_count - replaced, fits and not replaced)
 

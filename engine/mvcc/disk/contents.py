@@ -27,6 +27,7 @@ from exdbsql.engine.mvcc.disk.stale_keys import case_rules, is_current, is_worth
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.memory import row_size_function
 from exdbsql.engine.mvcc.projection import Projection
+from exdbsql.engine.mvcc.row_counts import RowCounts
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row, row_before
@@ -178,7 +179,9 @@ class Contents:
 
     # Changes
 
-    def commit(self, version: int, writes: Writes, indexes: Sequence[Index], *, is_repeated: bool = False) -> None:
+    def commit(
+        self, version: int, writes: Writes, indexes: Sequence[Index], counts: RowCounts, *, is_repeated: bool = False
+    ) -> None:
         """Change rows and keep their old versions. A repetition finishes an interrupted call."""
         versions, changes = self.versions, self._changes(writes, version if is_repeated else None)
         count = (versions.count_at(version - 1) if is_repeated else versions.count) + _growth(changes)
@@ -187,6 +190,13 @@ class Contents:
             self._write(some, indexes)
             size = sum([_CACHE_ENTRY_BYTES + (self._size_of(row) if row else 0) for _, _, _, row in some])
             self.cache.replace({at: None if row is None else (key, row) for at, key, _, row in some}, size)
+        for _, _, old, row in changes:
+            if old is None:
+                counts.inserted += 1
+            elif row is None:
+                counts.deleted += 1
+            else:
+                counts.updated += 1
 
     def fill(self, writes: Writes, indexes: Sequence[Index]) -> list[Key]:
         """Change rows that no snapshot reads yet. Return the keys that had a row."""

@@ -185,7 +185,7 @@ class DiskStore(TableStore):
     def _apply(self, version: int, writes: Writes, is_repeated: bool = False) -> int:
         self.changed_at = version
         self._journals.note(writes)
-        self._contents.commit(version, writes, self.secondary_indexes(), is_repeated=is_repeated)
+        self._contents.commit(version, writes, self.secondary_indexes(), self.counts, is_repeated=is_repeated)
         return 0
 
     def apply_again(self, version: int, writes: Writes) -> None:

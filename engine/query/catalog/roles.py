@@ -1,4 +1,4 @@
-"""Builds the catalog relations and columns that show roles and privileges. None of them shows a verifier."""
+"""Builds the catalog relations and columns that show roles and privileges. Only superusers see verifiers."""
 
 from collections.abc import Iterable
 from typing import Final
@@ -6,6 +6,7 @@ from typing import Final
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, array
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.passwords import parse_verifier
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, Access, Grant, ObjectKey, Role, initial_acl
@@ -87,16 +88,26 @@ def pg_user(source: CatalogSource) -> Rows:
             yield name, role.id, *flags, _HIDDEN, role.valid_until, _config(role)
 
 
+def _verifier(source: CatalogSource, role: Role) -> str | None:
+    """The verifier as PostgreSQL reads it, which is with the keys of PostgreSQL's form of the password only.
+
+    Another role can reach these rows through a view. It gets NULL, because a placeholder would restore as a password.
+    """
+    found = parse_verifier(role.verifier or "") if source.access.is_superuser(source.role) else None
+    return None if found is None else str(found._replace(keys=found.keys[-1:]))
+
+
 def pg_authid(source: CatalogSource) -> Rows:
-    """The password is NULL and not a placeholder, which pg_dumpall would restore as the password."""
+    """The rows of ``pg_authid``."""
     for name, role in sorted(source.access.roles.items()):
-        yield role.id, name, *(attribute in role.attributes for attribute in ATTRIBUTES), -1, None, role.valid_until
+        flags = (attribute in role.attributes for attribute in ATTRIBUTES)
+        yield role.id, name, *flags, -1, _verifier(source, role), role.valid_until
 
 
 def pg_shadow(source: CatalogSource) -> Rows:
     """The rows of ``pg_shadow``."""
     for name, *values, _, valid_until, config in pg_user(source):
-        yield name, *values, None, valid_until, config
+        yield name, *values, _verifier(source, source.access.roles[name]), valid_until, config
 
 
 def pg_group(source: CatalogSource) -> Rows:

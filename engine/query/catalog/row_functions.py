@@ -11,7 +11,7 @@ from exdbsql.engine.query.functions.identifier_casts import routine_oid
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.catalogs.declarations import SystemColumn, SystemRelation, relations_in
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.types.sql_types import BOOLEAN, REGPROC
+from exdbsql.schema.types.sql_types import BOOLEAN, REGPROC, XID
 
 Tuples = list[tuple[Any, ...]]
 
@@ -70,4 +70,4 @@ def _omitted_values(relation: SystemRelation) -> dict[str, Any]:
 
 
 def _zero(column: SystemColumn) -> object:
-    return False if column.type == BOOLEAN else 0 if column.type.is_integer or column.type == REGPROC else None
+    return False if column.type == BOOLEAN else 0 if column.type.is_integer or column.type in (REGPROC, XID) else None

@@ -35,6 +35,9 @@ def table_figures(source: CatalogSource) -> Rows:
         found, key = _named(source, name), ObjectKey("table", name)
         if source.schema(name) not in SYSTEM_SCHEMAS and source.access.allows(source.role, key, "SELECT"):
             found |= row(
+                n_tup_ins=partial(_changed_rows, name, "inserted"),
+                n_tup_upd=partial(_changed_rows, name, "updated"),
+                n_tup_del=partial(_changed_rows, name, "deleted"),
                 n_live_tup=partial(_live_rows, name),
                 n_dead_tup=partial(_old_versions, name),
                 conflicts=partial(_conflicts, table.id),
@@ -45,6 +48,11 @@ def table_figures(source: CatalogSource) -> Rows:
 def _live_rows(table: str, transaction: Any) -> int:
     store = sizes.committed_store(transaction, table)
     return 0 if store is None else store.count()
+
+
+def _changed_rows(table: str, kind: str, transaction: Any) -> int:
+    store = sizes.committed_store(transaction, table)
+    return 0 if store is None else getattr(store.counts, kind)
 
 
 def _old_versions(table: str, transaction: Any) -> int:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
 from typing import Any, Final
@@ -35,8 +34,11 @@ def _session_settings(transaction: Any) -> SessionSettings | None:
 def _setting(transaction: Any, name: str, missing_ok: bool = False) -> str | None:
     settings, key = _session_settings(transaction), name.lower()
     if settings is not None and key != "server_version":  # tools expect PostgreSQL's version here
-        with suppress(ProgrammingError):
+        try:
             return settings.get(key)
+        except ProgrammingError as error:
+            if error.sqlstate != "42704":
+                raise
     if key not in SETTINGS and not missing_ok:
         raise ProgrammingError(f'unrecognized configuration parameter "{name}"', sqlstate="42704")
     return SETTINGS.get(key)

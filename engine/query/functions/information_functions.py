@@ -49,7 +49,7 @@ SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
     **{f"pg_{of}_size": (_RELATION, BIGINT) for of in ("table", "total_relation", "database")},
     **{
         f"has_{of}_privilege": (_PRIVILEGE, BOOLEAN)
-        for of in ("table", "sequence", "schema", "database", "function", "language")
+        for of in ("table", "sequence", "schema", "database", "function", "language", "type")
     },
     "row_security_active": (_RELATION, BOOLEAN),
     "pg_has_role": (_PRIVILEGE, BOOLEAN),

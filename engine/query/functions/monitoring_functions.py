@@ -33,7 +33,9 @@ _SEGMENT_ROWS: Final = _columns(("count", INTEGER), ("keys dots data", BYTEA))
 _SEGMENT_CHANGES: Final = _columns(("vector", BYTEA), ("position", INTEGER), ("key", TEXT))
 
 
-def _function(name: str, args: tuple[SqlType, ...], result: SqlType | _Columns, method: str, **more: Any) -> Function:
+def activity_function(
+    name: str, args: tuple[SqlType, ...], result: SqlType | _Columns, method: str, **more: Any
+) -> Function:
     """A function that calls a method of the session's `Activity`. The use of ``txn.`` marks it as volatile."""
 
     def run(settings: Any, *values: Any) -> Any:
@@ -48,26 +50,29 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType | _Columns, 
     template, names = f"{name}(txn and txn.given_values.settings{slots})", ((name, run),)
     if isinstance(result, SqlType):
         return Function(name, args, result, template, names=names, **more)
-    return Function(name, args, TEXT, template, names=names, nullable=True, rows=result, **more)
+    return Function(name, args, TEXT, template, names=names, rows=result, **more | {"nullable": True})
 
 
 FUNCTIONS: Final = [
     Function("pg_trigger_depth", (), INTEGER, "(txn.trigger_depth if txn else 0)"),
-    _function("current_query", (), TEXT, "current_query", volatility="volatile"),
-    _function("exdb_ddl_progress", (), _DDL_PROGRESS, "views.ddl_progress"),
-    _function("exdb_members", (), _MEMBERS, "segments.members"),
-    _function("exdb_segment", (TEXT,), JSON, "segments.describe"),
-    _function("exdb_segment_changes", (TEXT, TEXT, BYTEA, BYTEA), _SEGMENT_CHANGES, "segments.changes"),
-    _function("exdb_segment_rows", (TEXT, TEXT, array_of(TEXT), TEXT, BYTEA), _SEGMENT_ROWS, "segments.rows"),
-    _function("exdb_segment_samples", (TEXT, BIGINT), (("key", BYTEA),), "segments.samples"),
-    _function("exdb_status", (), JSON, "views.status"),
-    _function("pg_backend_pid", (), INTEGER, "backend_pid", volatility="volatile"),
-    _function("pg_blocking_pids", (INTEGER,), array_of(INTEGER), "blocking_pids"),
-    _function("pg_cancel_backend", (INTEGER,), BOOLEAN, "cancel", volatility="volatile"),
-    _function("pg_export_snapshot", (), TEXT, "snapshots.export", volatility="volatile"),
-    _function("pg_isolation_test_session_is_blocked", (INTEGER, array_of(INTEGER)), BOOLEAN, "is_blocked_by"),
-    _function("pg_postmaster_start_time", (), TIMESTAMPTZ, "views.start_time"),
-    _function("pg_stat_clear_snapshot", (), TEXT, "views.clear_snapshot"),
-    *(_function("pg_stat_statements_reset", (BIGINT,) * n, TEXT, "views.reset_statements") for n in range(4)),
-    *(_function("pg_terminate_backend", args, BOOLEAN, "terminate") for args in ((INTEGER,), (INTEGER, BIGINT))),
+    activity_function("current_query", (), TEXT, "current_query", volatility="volatile"),
+    activity_function("exdb_ddl_progress", (), _DDL_PROGRESS, "views.ddl_progress"),
+    activity_function("exdb_members", (), _MEMBERS, "segments.members"),
+    activity_function("exdb_segment", (TEXT,), JSON, "segments.describe"),
+    activity_function("exdb_segment_changes", (TEXT, TEXT, BYTEA, BYTEA), _SEGMENT_CHANGES, "segments.changes"),
+    activity_function("exdb_segment_rows", (TEXT, TEXT, array_of(TEXT), TEXT, BYTEA), _SEGMENT_ROWS, "segments.rows"),
+    activity_function("exdb_segment_samples", (TEXT, BIGINT), (("key", BYTEA),), "segments.samples"),
+    activity_function("exdb_status", (), JSON, "views.status"),
+    activity_function("pg_backend_pid", (), INTEGER, "backend_pid", volatility="volatile"),
+    activity_function("pg_blocking_pids", (INTEGER,), array_of(INTEGER), "blocking_pids"),
+    activity_function("pg_cancel_backend", (INTEGER,), BOOLEAN, "cancel", volatility="volatile"),
+    activity_function("pg_export_snapshot", (), TEXT, "snapshots.export", volatility="volatile"),
+    activity_function("pg_isolation_test_session_is_blocked", (INTEGER, array_of(INTEGER)), BOOLEAN, "is_blocked_by"),
+    activity_function("pg_postmaster_start_time", (), TIMESTAMPTZ, "views.start_time"),
+    activity_function("pg_stat_clear_snapshot", (), TEXT, "views.clear_snapshot"),
+    *(activity_function("pg_stat_statements_reset", (BIGINT,) * n, TEXT, "views.reset_statements") for n in range(4)),
+    *(
+        activity_function("pg_terminate_backend", args, BOOLEAN, "terminate")
+        for args in ((INTEGER,), (INTEGER, BIGINT))
+    ),
 ]

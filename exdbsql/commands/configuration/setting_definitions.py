@@ -10,6 +10,7 @@ from functools import cache
 from importlib.metadata import version
 from typing import Final
 
+from exdbsql.commands.configuration.server_settings import server_settings
 from exdbsql.commands.configuration.setting_types import (
     Setting,
     amount,
@@ -225,6 +226,8 @@ def find_setting(name: str) -> Setting:
         return SETTINGS[name]
     if re.fullmatch(r"[^\W\d][\w$]*(\.[^\W\d][\w$]*)+", name):
         return CUSTOM
+    if name in server_settings():
+        return server_settings()[name]
     raise unknown_setting(name)
 
 

@@ -49,6 +49,7 @@ class Setting:
         bounds: the least and greatest number, in that unit.
         choices: the values of an enum.
         is_privileged: whether only a superuser may change it.
+        is_secret: whether only a superuser may read it.
     """
 
     default: str
@@ -58,6 +59,7 @@ class Setting:
     bounds: tuple[float, float] | None = None
     choices: tuple[str, ...] | None = None
     is_privileged: bool = False
+    is_secret: bool = False
     category: str = "Client Connection Defaults"
 
     def without_unit(self, value: str) -> str:
@@ -93,7 +95,11 @@ def boolean(default: str) -> Setting:
 
 def enum(default: str, *choices: str, synonyms: Mapping[str, str] | None = None) -> Setting:
     """One of some words. If ``on`` and ``off`` are among them, so are the other spellings of a Boolean."""
-    meanings = (_TRUTH if {"on", "off"} <= {*choices} else {}) | {word: word for word in choices} | dict(synonyms or {})
+    meanings = (
+        (_TRUTH if {"on", "off"} <= {*choices} else {})
+        | {word.lower(): word for word in choices}
+        | dict(synonyms or {})
+    )
 
     def check(name: str, value: str) -> str:
         if value.lower() not in meanings:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from itertools import chain
 from typing import Final, TypeVar
 
+from exdbsql.commands.configuration.server_settings import server_settings
 from exdbsql.commands.configuration.setting_definitions import (
     CUSTOM,
     DECLARED,
@@ -99,17 +100,9 @@ class Settings:
         self._custom |= checked._custom
         self.go_back(Values(self.values.session, self.values.local))
 
-    def report_version(self, version: str) -> None:
-        """Replace `server_version`, for clients that expect a version of PostgreSQL."""
-        self._defaults = {**self._defaults, "server_version": version}
-
-    def report_hub_only(self) -> None:
-        """Turn `hub_only` on."""
-        self._defaults = {**self._defaults, "hub_only": "on"}
-
-    def report_connection_limit(self, limit: int) -> None:
-        """Replace `max_connections` with the server's limit."""
-        self._defaults = {**self._defaults, "max_connections": str(limit)}
+    def report(self, **values: str) -> None:
+        """Replace the values of read-only settings with those of the node or the protocol."""
+        self._defaults = {**self._defaults, **values}
 
     def get(self, name: str) -> str:
         """The value as text.
@@ -124,6 +117,8 @@ class Settings:
         setting = self._find(name)
         if setting is CUSTOM and name not in self._custom:
             raise unknown_setting(name)
+        if setting.is_secret and not self.is_superuser(self.current_user):
+            raise denied(f'must be superuser to examine "{name}"')
         return self.values.local.get(name, self.values.session.get(name, self._defaults.get(name, setting.default)))
 
     def _find(self, name: str) -> Setting:
@@ -271,8 +266,9 @@ class Settings:
         self.values, self._custom = Values(kept, {}), frozenset()
 
     def all(self) -> list[tuple[str, str]]:
-        """Every setting with its value, by name."""
-        return [(name, self.get(name)) for name in SETTINGS]
+        """Every setting that the role may read, with its value, by name."""
+        reads_all, known = self.is_superuser(self.current_user), server_settings() | SETTINGS
+        return [(name, self.get(name)) for name in sorted(known) if reads_all or not known[name].is_secret]
 
 
 def usable_settings(stored: Mapping[str, str]) -> dict[str, str]:

@@ -35,6 +35,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean, quote_names
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
+from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.errors import (
     DataError,
     Error,
@@ -305,6 +306,7 @@ def _table_of(session: CommandSession, copy: Copy) -> Table:
             return view_as_table(dictionary, view)
         hint = "To enable copying to a view, provide an INSTEAD OF INSERT trigger."
         raise ProgrammingError(f'cannot copy to view "{copy.table}"', sqlstate=states.WRONG_OBJECT_TYPE, hint=hint)
+    refuse_system_relation(copy.table, "COPY into")
     raise no_relation(copy, dictionary.tables)
 
 

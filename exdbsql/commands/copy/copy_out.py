@@ -12,7 +12,9 @@ from exdbsql.commands.result_rows import ResultRows
 from exdbsql.common.result import Answer, ColumnInfo, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_names
+from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.row_types import system_table
 
 
 class CopyOut:
@@ -66,12 +68,15 @@ def _query_of(session: CommandSession, copy: Copy) -> str:
     dictionary = session.dictionary
     store = session.tables.get(copy.table)
     if store is None:
-        if copy.table in dictionary.views:
+        system = stored_system_relation(copy.table)
+        if copy.table in dictionary.views or (system is not None and system.kind == "view"):
             raise ProgrammingError(
                 f'cannot copy from view "{copy.table}"',
                 sqlstate=states.WRONG_OBJECT_TYPE,
                 hint="Try the COPY (SELECT ...) TO variant.",
             )
+        if system is not None and (table := system_table(copy.table)) is not None:
+            return f"SELECT {quote_names(column_names(table, copy))} FROM {system.schema}.{system.name}"
         raise no_relation(copy, dictionary.tables)
     if store.definition.partition_key is not None:
         raise ProgrammingError(

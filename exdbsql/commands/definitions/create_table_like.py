@@ -8,12 +8,14 @@ from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, EXCLUSIVE
+from exdbsql.schema.catalogs.declarations import stored_system_relation
 from exdbsql.schema.ddl.like import plain_statements
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import CreateTableLike
 from exdbsql.schema.model.table import Column, Table, TableKind
-from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.types.catalog_types import CatalogType
+from exdbsql.schema.types.sql_types import TEXT, SqlType
 
 
 def create_table_like(session: CommandSession, database: CommandDatabase, statement: CreateTableLike) -> None:
@@ -31,16 +33,26 @@ def create_table_like(session: CommandSession, database: CommandDatabase, statem
 
 
 def _source(session: CommandSession, name: str) -> Table:
-    """The definition of a table, or a table with the columns of a view."""
+    """The definition of a table, or a table with the columns of a view or system relation."""
     dictionary = session.dictionary
     if name in dictionary.views:
         columns = session.plan(f"SELECT * FROM {session.names.qualified(name)}").statement.columns or ()
         return Table(0, name, TableKind.REPLICATED, tuple(Column(one.name, one.type or TEXT) for one in columns))
+    if (system := stored_system_relation(name)) is not None:
+        if system.is_restricted:
+            session.require_superuser(f"copy the definition of {system.name}")
+        copied = (Column(one.name, _stored_type(one.type), not_null=one.not_null) for one in system.attributes)
+        return Table(0, name, TableKind.REPLICATED, tuple(copied))
     if name not in dictionary.tables and name in dictionary.relation_names():
         raise ProgrammingError(f'relation "{name}" is invalid in LIKE clause', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     table = dictionary.table(name)
     session.require_privilege(table, "SELECT")
     return table
+
+
+def _stored_type(kind: SqlType) -> SqlType:
+    """A type such as ``pg_node_tree`` exists only in catalogs. A table gets the type of its values."""
+    return kind.base if isinstance(kind, CatalogType) else kind
 
 
 def _create(

@@ -1,5 +1,6 @@
 """Derives each function from the declaration of its view."""
 
+from itertools import starmap
 from typing import Any, Final
 
 from exdbsql.engine.query.binder.system.catalog_source import BoundSource
@@ -11,7 +12,7 @@ from exdbsql.extensions.system_views import VIEWS
 from exdbsql.schema.catalogs.declarations import relations_in
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, SqlType
+from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType
 
 
 def _function(name: str, *args: SqlType) -> Function:
@@ -26,8 +27,17 @@ def _function(name: str, *args: SqlType) -> Function:
 
     template, columns = f"{name}(txn{', {0}' * len(args)})", tuple(one[:2] for one in view.attributes)
     return Function(
-        name, args, TEXT, template, names=((name, rows),), nullable=True, rows=columns, volatility="volatile"
+        name,
+        args,
+        TEXT,
+        template,
+        names=((name, rows),),
+        nullable=True,
+        rows=columns,
+        volatility="volatile",
+        strict=INTEGER not in args,
     )
 
 
-MODULE: Final = Module(functions=[*map(_function, VIEWS), _function("pg_stat_statements", BOOLEAN)])
+_WITH_ARGUMENT: Final = {"pg_stat_statements": BOOLEAN, "pg_stat_get_activity": INTEGER}
+MODULE: Final = Module(functions=[*map(_function, VIEWS), *starmap(_function, _WITH_ARGUMENT.items())])

@@ -73,12 +73,13 @@ class Activity:
         """``pg_isolation_test_session_is_blocked``."""
         return any(blocker in pids for blocker in self.blocking_pids(pid))
 
-    def describe(self) -> list[dict[str, object]]:
-        """The rows of ``pg_stat_activity``, by column name."""
+    def describe(self, pid: int | None = None) -> list[dict[str, object]]:
+        """The rows of ``pg_stat_activity``, or that of one session, by column name."""
         offset = time() - perf_counter()
         if abs(offset - self._clock_offset) > _CLOCK_STEP_S:  # otherwise repeated queries show equal times
             self._clock_offset = offset
-        return [self._describe(other) for other in sorted(self._sessions(), key=lambda other: other.pid)]
+        sessions = sorted(self._sessions(), key=lambda other: other.pid)
+        return [self._describe(other) for other in sessions if pid in (None, other.pid)]
 
     def _describe(self, other: Session) -> dict[str, object]:
         access, login = self._session.dictionary.access, other.login_name

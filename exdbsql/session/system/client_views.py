@@ -22,6 +22,22 @@ class ClientViews:
         database = self._session.dictionary.oid_of.database(other.path.database)
         return {"pid": other.pid, "datid": database, "datname": other.database_name}
 
+    def client_address(self) -> str | None:
+        """``inet_client_addr``."""
+        return _address_and_port(self._session.client and self._session.client.peer)[0]
+
+    def client_port(self) -> int | None:
+        """``inet_client_port``."""
+        return _address_and_port(self._session.client and self._session.client.peer)[1]
+
+    def server_address(self) -> str | None:
+        """``inet_server_addr``."""
+        return _address_and_port(self._session.client and self._session.client.server)[0]
+
+    def server_port(self) -> int | None:
+        """``inet_server_port``."""
+        return _address_and_port(self._session.client and self._session.client.server)[1]
+
     def tls(self) -> Rows:
         """``pg_stat_ssl``."""
         for other in self._visible():
@@ -49,3 +65,8 @@ class ClientViews:
             if progress and progress[0].startswith(_BUILDING):
                 figures = {"phase": _BUILDING, "tuples_done": progress[1], "tuples_total": progress[2]}
                 yield {**self._identity(other), "command": "CREATE INDEX", **figures}
+
+
+def _address_and_port(address: object) -> tuple[str | None, int | None]:
+    """Embedded sessions and Unix sockets have neither."""
+    return (address[0].partition("%")[0], address[1]) if isinstance(address, tuple) else (None, None)

@@ -8,6 +8,8 @@ from ipaddress import ip_address
 
 from exdbsql.monitoring.status import cluster_status
 from exdbsql.monitoring.status_types import ClusterStatus
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import OperationalError
 from exdbsql.session.session import SessionRegistry
 from exdbsql.session.system.statistics_views import Rows
 
@@ -21,6 +23,33 @@ class NodeViews:
     def _cluster(self) -> ClusterStatus | None:
         replication = self._database.replication
         return None if replication is None else cluster_status(replication.node)
+
+    def _standby(self) -> ClusterStatus | None:
+        replication = self._database.replication
+        return self._cluster() if replication is not None and replication.is_standby() else None
+
+    def identity(self) -> Rows:
+        """``pg_control_system``. The system identifier is the ID of the cluster."""
+        digits = cluster.cluster_id if (cluster := self._cluster()) else None
+        yield {"system_identifier": digits and int.from_bytes(bytes.fromhex(digits), signed=True)}
+
+    def committed_position(self) -> str:
+        """``pg_current_wal_lsn``. A standalone database has no such log, and gives the version of its rows."""
+        return _lsn(cluster.commit if (cluster := self._cluster()) else self._database.engine.head[0])
+
+    def received_position(self) -> str | None:
+        """``pg_last_wal_receive_lsn``. It is NULL unless ``pg_is_in_recovery()``."""
+        return _lsn(cluster.commit) if (cluster := self._standby()) else None
+
+    def replayed_position(self) -> str | None:
+        """``pg_last_wal_replay_lsn``. It is NULL unless ``pg_is_in_recovery()``."""
+        return _lsn(cluster.applied) if (cluster := self._standby()) else None
+
+    def pause_state(self) -> str:
+        """``pg_get_wal_replay_pause_state``. Nothing can pause a node."""
+        if self._standby() is None:
+            raise OperationalError("recovery is not in progress", sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
+        return "not paused"
 
     def unmeasured(self) -> Rows:
         """The single row of a view whose counters are all NULL."""

@@ -5,7 +5,7 @@ from contextlib import AbstractContextManager
 from functools import partial
 from typing import TypeVar
 
-from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, SETTINGS, shown_name
+from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, find_setting, shown_name
 from exdbsql.commands.configuration.setting_types import number_text
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.engine.query.functions.preset_settings import SETTINGS as PRESET
@@ -54,11 +54,12 @@ class SettingFunctions:
 
     def describe(self) -> list[dict[str, object]]:
         """The rows of ``pg_settings``, by column name."""
-        return [self._describe(name) for name in sorted({*SETTINGS, *OF_TRANSACTION} - {"is_superuser"})]
+        names = {*dict(self._settings.all()), *OF_TRANSACTION} - {"is_superuser"}
+        return [self._describe(name) for name in sorted(names)]
 
     def _describe(self, name: str) -> dict[str, object]:
         defined = f"default_{name}" if name in OF_TRANSACTION else name
-        setting = SETTINGS[defined]
+        setting = find_setting(defined)
         values = [self.get(name), setting.default, self._settings.reset_value(defined)]
         if name == "server_version":  # as current_setting gives it
             values = [PRESET[name]] * 3

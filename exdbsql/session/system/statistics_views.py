@@ -6,8 +6,10 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import Final
 
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
+from exdbsql.schema.base.stored_names import split_name
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.conflict_view import conflict_rows
 
@@ -105,7 +107,8 @@ class StatisticsViews:
     def databases(self) -> Rows:
         """``pg_stat_database``."""
         for name in sorted({"", *self._database.engine.dictionary.databases}):
-            counters = self._statistics.counters_of(name)
+            counters = self._statistics.since_reset(name)
+            rows = self._database.engine.row_counts.total(name, self._stores_in(name))
             yield {
                 **_NO_BLOCKS,
                 "datid": self._database.engine.dictionary.oid_of.database(name),
@@ -115,8 +118,40 @@ class StatisticsViews:
                 "xact_rollback": counters.rollbacks,
                 "conflicts": counters.conflicts,
                 "deadlocks": counters.deadlocks,
-                "stats_reset": self.start_time(),
+                "tup_inserted": rows.inserted,
+                "tup_updated": rows.updated,
+                "tup_deleted": rows.deleted,
+                "stats_reset": counters.reset_at or self.start_time(),
             }
+
+    def reset(self) -> str:
+        """``pg_stat_reset``: the counters of the session's database and of its tables."""
+        self._session.require_superuser("reset statistics")
+        database = self._session.path.database
+        self._reset_tables(self._stores_in(database))
+        self._database.engine.row_counts.forget(database)
+        self._statistics.reset(database)
+        return ""
+
+    def reset_table(self, oid: int) -> str:
+        """``pg_stat_reset_single_table_counters``."""
+        self._session.require_superuser("reset statistics")
+        oid_of, stores = self._session.dictionary.oid_of, self._stores_in(self._session.path.database)
+        self._reset_tables([store for store in stores if oid_of.relation(store.name) == oid])
+        return ""
+
+    def _stores_in(self, database: str) -> list[TableStore]:
+        return [store for name, store in self._database.engine.tables.items() if split_name(name)[0] == database]
+
+    def _reset_tables(self, stores: list[TableStore]) -> None:
+        for store in stores:
+            self._database.engine.row_counts.retire(store)
+            self._statistics.conflicts.pop(store.definition.id, None)
+
+    def reset_unmeasured(self, target: object) -> str:
+        """The functions that reset figures which are always NULL."""
+        self._session.require_superuser("reset statistics")
+        return ""
 
     def recovery_conflicts(self) -> Rows:
         """``pg_stat_database_conflicts``. Applying the log cancels no query."""

@@ -96,10 +96,14 @@ def test_counters_that_are_not_measured_are_null(con):
     assert con.execute("SELECT indexrelname, idx_scan FROM pg_stat_user_indexes").fetchall() == [("t_pkey", None)]
 
 
-def test_pg_authid_is_for_superusers_and_has_no_passwords(con):
+def test_pg_authid_is_for_superusers(con):
     con.execute("CREATE ROLE reader LOGIN PASSWORD 'secret'")
-    assert con.execute("SELECT rolpassword FROM pg_authid WHERE rolname = 'reader'").fetchall() == [(None,)]
+    con.execute("CREATE VIEW v AS SELECT rolpassword, passwd FROM pg_authid JOIN pg_shadow ON usename = rolname")
+    con.execute("GRANT SELECT ON v TO reader")
+    query = "SELECT left(max(rolpassword), 19), left(max(passwd), 19) FROM v"
+    assert con.execute(query).fetchall() == [("SCRAM-SHA-256$4096:",) * 2]
     con.execute("SET ROLE reader")
+    assert con.execute(query).fetchall() == [(None, None)]
     for name in ("pg_authid", "pg_shadow"):
         with pytest.raises(exdbsql.ProgrammingError, match="permission denied"):
             con.execute(f"SELECT count(*) FROM {name}")

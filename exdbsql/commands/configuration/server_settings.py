@@ -1,0 +1,54 @@
+"""Reads the settings of ``server_settings.toml`` on first use. Monitoring tools read them, and few can be changed."""
+
+from dataclasses import replace
+from functools import cache
+from pkgutil import get_data
+
+from exdbsql.commands.configuration.setting_types import Setting, boolean, enum, integer, only, real, text
+
+
+@cache
+def server_settings() -> dict[str, Setting]:
+    """The settings by name. An entry of the file is a value, or a table with the arguments of `_setting`."""
+    import tomllib  # Most programs never use these settings.
+
+    categories = tomllib.loads((get_data(__package__, "server_settings.toml") or b"").decode())
+    return {
+        name: replace(_setting(**entry) if isinstance(entry, dict) else _setting(entry), category=category)
+        for category, entries in categories.items()
+        for name, entry in entries.items()
+    }
+
+
+def _setting(
+    value: float | str,
+    *,
+    unit: str | None = None,
+    choices: str | None = None,
+    set_by: str | None = None,
+    takes_any: bool = False,
+    is_secret: bool = False,
+) -> Setting:
+    """Build a setting.
+
+    Args:
+        value: its type is that of the setting.
+        choices: the values of an enum, separated by spaces.
+        set_by: "user" or "superuser". Without it, SET raises 55P02.
+        takes_any: whether no value could change the behaviour. Otherwise SET to another value raises 0A000.
+        unit, is_secret: as in `Setting`.
+    """
+    typed = _typed(value, unit, choices)
+    assert typed.check is not None
+    made = replace(typed, default=typed.check("", str(value)), is_privileged=set_by == "superuser", is_secret=is_secret)
+    if set_by is None:
+        return replace(made, check=None)
+    return made if takes_any else only(made, reason=f'The only supported value is "{made.default}".')
+
+
+def _typed(value: float | str, unit: str | None, choices: str | None) -> Setting:
+    if isinstance(value, bool):
+        return boolean("")
+    if isinstance(value, str):
+        return text("") if choices is None else enum("", *choices.split(" "))
+    return integer("", -1, unit=unit) if isinstance(value, int) else real("", unit=unit)
