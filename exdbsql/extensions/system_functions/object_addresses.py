@@ -161,6 +161,8 @@ def _search(kind: str, how: _Kind, names: tuple[str, ...], args: tuple[str, ...]
         return f"{select} oid = $1::regprocedure", f"{_dotted(names)}({','.join(args)})"
     if kind == "type":
         return f"{select} oid = $1::regtype", ".".join(names)
+    if kind == "schema":
+        return f"{select} oid = $1::regnamespace", _dotted(names)
     if kind == "domain constraint":
         return f"{select} contypid = $1::regtype AND conname = $2", ".".join(names), ".".join(args)
     if how.owner != "0":
