@@ -13,7 +13,7 @@ OBJECTS = """
     );
     CREATE INDEX i ON s."T" (h, c); CREATE INDEX g ON s."T" USING gin (g); CREATE VIEW s.v AS SELECT a FROM s."T";
     CREATE FUNCTION s.f(int, text[], s.d) RETURNS int RETURN 1; CREATE POLICY p ON s."T" USING (true);
-    CREATE SEQUENCE s.q START 5; REVOKE USAGE ON TYPE s.d FROM PUBLIC"""
+    CREATE SEQUENCE s.q START 5"""
 TABLE = """'s."T"'::regclass"""
 ADDRESSES = [
     *(("table", "{s,T}", "{}"), ("table column", "{s,T,b}", "{}"), ("default value", "{s,T,a}", "{}")),

@@ -84,21 +84,16 @@ class PrivilegeInquiry:
             raise DataError(f'unrecognized privilege type: "{text.strip()}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
         return word, bool(option)
 
-    def _type(self, oid: int) -> ObjectKey | None:
-        """An array type has the privileges of its element. A type outside the dictionary has the initial ones."""
-        if self._lookups.pg_type_is_visible(oid) is None:
-            return None
-        own = (name for name in self._dictionary.types if oid in self._dictionary.oid_of.user_types(name))
-        return ObjectKey("type", next(own, ""))
-
     def _object(self, target: str | int) -> ObjectKey | None:
         if self._kind == "database":
             known = self._dictionary.databases
             return ObjectKey(
                 "database", next((one for one in known if target in (one, self._dictionary.oid_of.database(one))), "")
             )
-        if self._kind == "type":
-            return self._type(self._lookups.oid("regtype", target) if isinstance(target, str) else target)
+        if self._kind == "type":  # GRANT skips types, so each has the initial privileges of its owner.
+            oid = self._lookups.oid("regtype", target) if isinstance(target, str) else target
+            own = (name for name in self._dictionary.types if oid in self._dictionary.oid_of.user_types(name))
+            return None if self._lookups.pg_type_is_visible(oid) is None else ObjectKey("type", next(own, ""))
         if self._kind == "language":
             name = next((one for one, (oid, _) in oids.LANGUAGES.items() if target in (one, oid)), None)
             if name is None and isinstance(target, str):
