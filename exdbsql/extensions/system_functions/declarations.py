@@ -12,7 +12,6 @@ CONSTANTS: Final = {
     "pg_current_logfile() text": None,
     "pg_current_logfile(text) text": None,
     "pg_database_collation_actual_version(oid) text": None,
-    "pg_get_statisticsobjdef(oid) text": None,
     "pg_get_statisticsobjdef_expressions(oid) text[]": None,
     "pg_indexam_progress_phasename(oid, int8) text": None,
     "pg_jit_available() bool": False,
