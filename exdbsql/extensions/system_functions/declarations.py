@@ -4,6 +4,7 @@ A signature has the form ``name(types) result``, with the type names of ``pg_typ
 returns rows is a list of columns.
 """
 
+from itertools import chain
 from typing import Final
 
 CONSTANTS: Final = {
@@ -12,7 +13,6 @@ CONSTANTS: Final = {
     "pg_current_logfile() text": None,
     "pg_current_logfile(text) text": None,
     "pg_database_collation_actual_version(oid) text": None,
-    "pg_get_statisticsobjdef_expressions(oid) text[]": None,
     "pg_indexam_progress_phasename(oid, int8) text": None,
     "pg_jit_available() bool": False,
     "pg_last_xact_replay_timestamp() timestamptz": None,
@@ -161,7 +161,7 @@ UNGRANTED: Final = {
 
 NAMES: Final = tuple(
     dict.fromkeys(
-        [one.partition("(")[0] for table in (CONSTANTS, OF_SESSION, QUERIES, *IN_PYTHON.values()) for one in table]
+        [one.partition("(")[0] for one in chain(CONSTANTS, OF_SESSION, QUERIES, *IN_PYTHON.values())]
         + [key[0] + word.partition("=")[0] for key, words in STATISTICS.items() for word in words.split()]
         + [*UNGRANTED]
     )

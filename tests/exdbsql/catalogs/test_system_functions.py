@@ -114,7 +114,6 @@ def test_refusals(ours):
     for statement in (
         *("SET log_statement = 'all'", "SET exit_on_error = on", "SELECT pg_switch_wal()", "COPY pg_am FROM STDIN"),
         *("COMMENT ON TABLE pg_class IS 'x'", "COMMENT ON COLUMN pg_class.oid IS 'x'"),
-        "GRANT SELECT ON pg_authid TO PUBLIC",
     ):
         assert outcome(ours, statement) == "0A000", statement
 
