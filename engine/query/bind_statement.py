@@ -73,6 +73,8 @@ def _procedure_call(node: syntax.Call, context: StatementContext) -> BoundStatem
         raise NotSupportedError("cannot use subquery in CALL argument")
     columns = tuple(OutputColumn("argument", arg.type, arg.nullable) for arg in args)
     plan = collate_statement(context, Project(OneRow(), tuple(args), columns, len(args)))
+    if len(names := set(context.result_collations.values())) == 1:
+        context.procedure = context.procedure._replace(collation=names.pop())
     return BoundStatement("call", query=plan, columns=columns)
 
 

@@ -35,6 +35,7 @@ from exdbsql.schema.model.table import Sequence as SequenceDefinition
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.record import Shape
 
 _INVALID: Final = (ProgrammingError, NotSupportedError, DataError)
 
@@ -47,6 +48,11 @@ class ResultColumn:
     type: SqlType
     origin: Origin | None = None
     collation: str | None = None
+
+
+def record_shape(columns: Sequence[ResultColumn]) -> Shape:
+    """The shape of a ``record`` that takes a row of a result."""
+    return Shape(tuple((one.name, one.type) for one in columns), collations=tuple(one.collation for one in columns))
 
 
 class FreshPlan(NamedTuple):

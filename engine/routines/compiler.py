@@ -70,7 +70,8 @@ def compile_routine(call: RoutineCall, host: RoutineHost, setting: Setting = _DE
         context = compilation_context(bare_name(routine.name), 1)
         raise NotSupportedError("trigger functions can only be called as triggers", context=context)
     frame = _Frame(routine, call.argument_types, call.result_type)
-    for variable in frame.inputs:
+    frame.heading = frame.heading._replace(collation=call.collation)
+    for variable in (*frame.inputs, *frame.initial):
         variable.collation = call.collation_of(variable.declared)
     return frame.compile(routine.body, host, setting, _title(routine, host.names()))
 

@@ -14,7 +14,7 @@ from exdbsql.schema.syntax.parse import Placeholders, read_whole
 from exdbsql.schema.syntax.reader import Reader
 from exdbsql.schema.syntax.type_names import read_type_name
 from exdbsql.schema.types import pseudo_types
-from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.composite_types import Attribute, Composite
 from exdbsql.schema.types.sql_types import RECORD, SqlType
 
 
@@ -41,12 +41,12 @@ class DeclaredTypes:
             raise ProgrammingError(f'relation "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
         return row
 
-    def of_column(self, parts: Sequence[str]) -> SqlType:
+    def of_column(self, parts: Sequence[str]) -> Attribute:
         if len(parts) == 1:
             raise ProgrammingError(f'variable "{parts[0]}" does not exist', sqlstate=sqlstate.SYNTAX_ERROR)
         for member in self.of_row(parts[:-1]).members:
             if member.name == parts[-1]:
-                return member.domain or member.type
+                return member
         message = f'column "{parts[-1]}" of relation "{parts[-2]}" does not exist'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN)
 

@@ -13,7 +13,6 @@ from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.search_path import ALL_NAMES, Names, looked_up
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference
-from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import RECORD, SqlType, record_of
 from exdbsql.schema.values.record import Shape
@@ -77,9 +76,7 @@ class VisibleVariables(Variables):
         name = parts[count] if count < len(parts) else None
         if (at := field_position(variable, name)) is not None:
             key = Key(self._positions[Reference(variable, name)], None, f"{variable.name}.{name}")
-            return Variable(
-                key, (variable.type.attributes or ())[at][1], _field_collation(variable.type, at)
-            ), count + 1
+            return Variable(key, (variable.type.attributes or ())[at][1], variable.field_collation(at)), count + 1
         position, kind = self._positions.get(Reference(variable)), variable.type
         if position is None:
             return None
@@ -87,7 +84,7 @@ class VisibleVariables(Variables):
             if name in shape.names:
                 at = shape.names.index(name)
                 return Variable(
-                    Key(position, at, f"{variable.name}.{name}"), shape.types[at], _field_collation(shape.composite, at)
+                    Key(position, at, f"{variable.name}.{name}"), shape.types[at], variable.field_collation(at, shape)
                 ), count + 1
             kind = shape.composite or record_of(shape.attributes)
         elif variable.is_dynamic and name is not None:
@@ -97,10 +94,6 @@ class VisibleVariables(Variables):
     def numbered(self, number: int) -> Variable | None:
         found = self.named([f"${number}"])
         return found and found[0]
-
-
-def _field_collation(row_type: SqlType | None, at: int) -> str | None:
-    return row_type.members[at].collation if isinstance(row_type, Composite) else None
 
 
 class Parameters(Variables):

@@ -67,28 +67,21 @@ class Targets:
 
     def __init__(self, casts: Casts, types: Sequence[SqlType | None] | None) -> None:
         self._cast = None if types is None else RowCast(casts, types)
-        self._shape = Shape(())
 
-    def first(self, txn: Transaction, columns: Columns, rows: list[Row]) -> tuple[int, Any]:
+    def first(self, txn: Transaction, shape: Shape, rows: list[Row]) -> tuple[int, Any]:
         """The number of rows and the first row. Without rows, all its fields are NULL."""
-        row = rows[0] if rows else (None,) * len(columns)
+        row = rows[0] if rows else (None,) * len(shape.attributes)
         if self._cast is None:
-            return len(rows), Record(row, self._shape_of(columns))
-        function = self._cast.function(columns)
+            return len(rows), Record(row, shape)
+        function = self._cast.function(shape.attributes)
         return len(rows), row if function is None else function(txn, row)
 
-    def each(self, txn: Transaction, columns: Columns, rows: Iterable[Row]) -> Iterable[Any]:
+    def each(self, txn: Transaction, shape: Shape, rows: Iterable[Row]) -> Iterable[Any]:
         """All rows, converted on demand."""
         if self._cast is None:
-            return map(Record, rows, repeat(self._shape_of(columns)))
-        function = self._cast.function(columns)
+            return map(Record, rows, repeat(shape))
+        function = self._cast.function(shape.attributes)
         return rows if function is None else (function(txn, row) for row in rows)
-
-    def _shape_of(self, columns: Columns) -> Shape:
-        shape = self._shape
-        if columns is not shape.attributes and columns != shape.attributes:
-            shape = self._shape = Shape(columns)
-        return shape
 
 
 class Loop:
@@ -98,8 +91,9 @@ class Loop:
         self._targets = targets
 
     def __call__(self, txn: Transaction, statement: NestedStatement, rows: Iterable[Row], values: Row) -> Any:
-        columns = _columns(statement)
-        return (1, self._targets.each(txn, columns, rows)) if rows else self._targets.first(txn, columns, [])
+        _columns(statement)  # It fails for a statement without a result.
+        shape = statement.record
+        return (1, self._targets.each(txn, shape, rows)) if rows else self._targets.first(txn, shape, [])
 
 
 def into(targets: Targets, node: nodes.Execute, prints_parameters: bool) -> Finish:
@@ -117,7 +111,7 @@ def into(targets: Targets, node: nodes.Execute, prints_parameters: bool) -> Fini
                 hint = None if is_dynamic else "Make sure the query returns a single row, or use LIMIT 1."
                 raise raised_error("query returned more than one row", sqlstate.TOO_MANY_ROWS, detail, hint)
             rows = rows if is_dynamic else rows[:1]
-        return targets.first(txn, statement.columns, rows)
+        return targets.first(txn, statement.record, rows)
 
     return finish
 

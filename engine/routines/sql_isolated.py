@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.query.definitions.index_routines import reachable
 from exdbsql.engine.query.ir.volatility import not_isolated
 from exdbsql.engine.query.prepare import Planner
+from exdbsql.engine.query.prepared import record_shape
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, Variables
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.notices import Notice
@@ -149,5 +150,6 @@ class _Statement:
 
     def __init__(self, planner: Planner, sql: str, variables: Variables) -> None:
         bound, self.uses = planner.prepare_nested(sql, variables)
-        self.columns = tuple((column.name, column.type) for column in bound.statement.columns or ())
+        self.record = record_shape(bound.statement.columns or ())
+        self.columns = self.record.attributes
         self.run = bound.statement.call

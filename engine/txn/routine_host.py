@@ -14,8 +14,9 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.triggers import Event, Trigger
-from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.domain_types import variable_collation
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.record import Shape
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
@@ -39,8 +40,7 @@ class RoutineCall(NamedTuple):
 
     def collation_of(self, declared: SqlType) -> str | None:
         """The collation of an argument of a type."""
-        base = base_and_domain(declared)[0]
-        return self.collation if (base.element or base).is_text else None
+        return variable_collation(declared, self.collation)
 
 
 class TriggerCall(NamedTuple):
@@ -97,12 +97,14 @@ class NestedStatement(Protocol):
     Attributes:
         uses: the variables whose values `run` takes, in this order.
         columns: the names and types of the latest result, or None if the statement returns no rows.
+        record: the shape of a ``record`` that takes one of these rows.
         tag: the command, such as SELECT or CREATE TABLE.
         called: the procedure of a CALL, whose result is one row of its output arguments, or 0.
     """
 
     uses: tuple[Variable, ...]
     columns: Columns | None
+    record: Shape
     tag: str
     called: Routine | None
 
@@ -189,7 +191,7 @@ class RoutineHost(Protocol):
         """Open a cursor of the session, and return its name."""
         ...
 
-    def fetch(self, txn: "Transaction", name: str, direction: str, count: int | None) -> tuple[Columns, list[Row]]:
+    def fetch(self, txn: "Transaction", name: str, direction: str, count: int | None) -> tuple[Shape, list[Row]]:
         """Move a cursor "forward", "backward", "absolute" or "relative". A count of None means ALL."""
         ...
 

@@ -30,6 +30,8 @@ class ColumnInfo:
     """The exact type, if the statement was planned in this process."""
     origin: tuple[int, int] | None = field(default=None, compare=False, repr=False)
     """Likewise, the OID of the table or view and the number of the column that the result column repeats."""
+    collation: str | None = field(default=None, compare=False, repr=False)
+    """Likewise, its user-defined collation."""
 
     @property
     def description(self) -> tuple[str, str, None, int | None, int | None, int | None, None]:

@@ -78,6 +78,8 @@ def _with_clauses(dictionary: "Dictionary", old: Policy, statement: ddl.CreatePo
     for text in filter(None, (using, check)):
         for name in sorted(read_relations(policy_query(old.relation, text))):
             dictionary.access.require(statement.role, schema_key(name), "USAGE")
+            if is_temporary_name(old.relation) and not is_temporary_name(name):  # It would not follow a rename.
+                raise NotSupportedError("a permanent relation in the policy of a temporary table is not supported")
         resolver().called_routines(StoredText(text, "policy", new), dictionary)
     terms = textual_terms("policies", new.relation, RowSecurity(policies=(new,)))
     if not is_temporary_name(new.relation) and any(is_temporary_name(term[1]) for term in terms):

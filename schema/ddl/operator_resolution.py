@@ -52,6 +52,7 @@ def operator_edits(text: str, slices: Iterable[tuple[int, int]], edits: Edits, n
                 ):
                     sites += _site(text[start + offset : end], start + offset, node)
                 has_implied |= any(names.operators((op,)) for op, _, _ in operators.implied_operations(node))
+                has_implied |= isinstance(node, nodes.Join) and bool(names.operators(("=",)))
     if not (sites or has_implied):
         return {}
     trial = operators.OperatorTrial(names, {})

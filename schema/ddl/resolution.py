@@ -17,6 +17,7 @@ from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.model.collate_clauses import collate_clauses
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.references import (
+    array_constructors,
     implied_casts,
     references_in,
     replaced,
@@ -87,7 +88,7 @@ def _with_casts(text: str, names: Names) -> str | None:
 
     The result is None if it has no such form.
     """
-    edits = {(at, at): "::regclass" for at in implied_casts(text)}
+    edits = {(at, at): "::regclass" for at in implied_casts(text)} | dict(array_constructors(text))
     for one in references_in(text):
         if one.kind == "type" and user_array_element(one.parts, names.types) is not None:
             element = ".".join(map(quote_name, (*one.parts[:-1], one.parts[-1][1:])))

@@ -17,6 +17,8 @@ from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.type_names import is_built_in, names_folder_type
+from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.array_text import parse_array
 from exdbsql.schema.values.object_names import is_oid_text
 
 _IDENTIFIERS: Final = (TokenKind.WORD, TokenKind.QUOTED_NAME)
@@ -133,13 +135,20 @@ def _first_argument(call: nodes.Call, functions: Collection[str]) -> nodes.Expre
 
 def _cast_constants(cast: nodes.Cast) -> Iterator[tuple[nodes.String, str]]:
     """The constants that a cast reads as the names of objects, each with its kind of reference."""
+    if (kind := _constant_kind(cast)) and (isinstance(cast.operand, nodes.Array) or not cast.type.is_array):
+        yield from ((one, kind) for one in _strings(cast.operand))
+
+
+def _constant_kind(cast: nodes.Cast) -> str | None:
     *schema, name = cast.type.parts
-    if name in _CONSTANT_KINDS and schema in ([], ["pg_catalog"]):
-        if isinstance(cast.operand, nodes.Array):
-            values = cast.operand.elements
-        else:
-            values = [] if cast.type.is_array else [cast.operand]
-        yield from ((one, _CONSTANT_KINDS[name]) for one in values if isinstance(one, nodes.String))
+    return _CONSTANT_KINDS.get(name) if schema in ([], ["pg_catalog"]) else None
+
+
+def _strings(value: nodes.Expression) -> Iterator[nodes.String]:
+    if isinstance(value, nodes.String):
+        yield value
+    for element in value.elements if isinstance(value, nodes.Array) else ():
+        yield from _strings(element)
 
 
 def _constant_reference(text: str, constant: nodes.String, kind: str) -> Iterator[Reference]:
@@ -159,6 +168,25 @@ def implied_casts(text: str) -> Iterator[int]:
         for call in find_all(tree, nodes.Call):
             if isinstance(argument := _first_argument(call, _RELATION_FUNCTIONS), nodes.String):
                 yield next(scan(text, offset + argument.start)).end
+
+
+def array_constructors(text: str) -> Iterator[tuple[tuple[int, int], str]]:
+    """The edits that turn ``'{a,b}'::regclass[]`` into ``ARRAY['a', 'b']::regclass[]``, whose names follow renames."""
+    for offset, tree in trees(text) if "{" in text else ():
+        unlabelled = {one.value: offset + one.end for one in find_all(tree, nodes.Target) if one.label is None}
+        for cast in find_all(tree, nodes.Cast):
+            if _constant_kind(cast) and cast.type.is_array and isinstance(cast.operand, nodes.String):
+                token = next(scan(text, offset + cast.operand.start))
+                if names := parse_array(cast.operand.value, str):
+                    yield (token.start, token.end), _constructor(names)
+                    if cast in unlabelled:
+                        yield (unlabelled[cast], unlabelled[cast]), f" AS {cast.type.parts[-1]} "
+
+
+def _constructor(value: Array | str | None) -> str:
+    if isinstance(value, Array):
+        return f" ARRAY[{', '.join(map(_constructor, value))}]"
+    return "NULL" if value is None else quote_text(value)
 
 
 def code_references(text: str) -> list[Reference]:

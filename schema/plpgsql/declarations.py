@@ -5,7 +5,8 @@ from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.plpgsql.nodes import Label, Scope, Variable
 from exdbsql.schema.plpgsql.source import Source
 from exdbsql.schema.syntax.reader import END
-from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.composite_types import Attribute
+from exdbsql.schema.types.domain_types import variable_collation
 
 
 def read_declarations(source: Source) -> list[Variable]:
@@ -52,9 +53,8 @@ def _aliased(source: Source) -> Variable:
 def _variable(source: Source, name: str) -> Variable:
     reader = source.reader
     is_constant = reader.accept("constant")
-    variable = Variable(name, _type(source, name), is_constant=is_constant)
-    start = reader.start
-    variable.collation = getattr(variable.declared, "collation", None)
+    variable = _typed(source, name)
+    variable.is_constant, start = is_constant, reader.start
     if reader.accept("collate"):
         parts = source.dotted_name()
         if not (variable.type.element or variable.type).is_text:
@@ -83,7 +83,7 @@ def _cursor(source: Source, name: str) -> Variable:
     if reader.accept("("):
         while not source.scope.variables or reader.accept(","):
             argument = _new_name(source)
-            source.scope = source.scope.with_variable(argument, Variable(argument, _type(source, argument)))
+            source.scope = source.scope.with_variable(argument, _typed(source, argument))
         source.expect(")")
     if not reader.accept_one_of("for", "is"):
         raise source.error_near()
@@ -92,15 +92,16 @@ def _cursor(source: Source, name: str) -> Variable:
     return cursor
 
 
-def _type(source: Source, name: str) -> SqlType:
+def _typed(source: Source, name: str) -> Variable:
     reader, depth = source.reader, 0
     first, start = reader.at, reader.start
     if source.is_name():
         parts = source.dotted_name()
         if reader.accept("%", "rowtype"):
-            return source.types.of_row(parts)
+            return Variable(name, source.types.of_row(parts))
         if reader.accept("%", "type"):
-            return _type_of(source, parts)
+            model = _model(source, parts)
+            return Variable(name, model.declared, collation=model.collation)
         reader.move_to(first)
     while reader.key not in (";", "collate", "not", "=", ":=", "default") and (depth or reader.key not in (",", ")")):
         if reader.key == END:
@@ -116,13 +117,16 @@ def _type(source: Source, name: str) -> SqlType:
         raise
     if source.types.is_pseudo(declared):
         raise NotSupportedError(f'variable "{name}" has pseudo-type {declared}')
-    return declared
+    return Variable(name, declared, collation=variable_collation(declared, source.heading.collation))
 
 
-def _type_of(source: Source, parts: list[str]) -> SqlType:
-    found = source.scope.find(parts)
-    if found is not None and found[1] == len(parts):
-        return found[0].declared
-    if found is not None and (declared := dict(found[0].type.attributes or ()).get(parts[-1])):
-        return declared
+def _model(source: Source, parts: list[str]) -> Variable | Attribute:
+    """What the name before %TYPE means."""
+    if (found := source.scope.find(parts)) is not None:
+        variable, count = found
+        if count == len(parts):
+            return variable
+        for at, (name, kind) in enumerate(variable.type.attributes or ()):
+            if name == parts[-1]:
+                return Attribute(name, kind, collation=variable.field_collation(at))
     return source.types.of_column(parts)

@@ -6,8 +6,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
+from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.record import Shape
 
 
 @dataclass(slots=True, eq=False)
@@ -39,6 +41,13 @@ class Variable:
     def is_dynamic(self) -> bool:
         """Whether it is a ``record``, which takes the fields of each value that is assigned to it."""
         return self.is_row and self.type.attributes is None
+
+    def field_collation(self, position: int, shape: Shape | None = None) -> str | None:
+        """The collation of a field. `shape` is that of the value of a ``record``."""
+        if self.collation is not None:  # the subject of CASE
+            return self.collation
+        shape = self.type.shape if isinstance(self.type, Composite) else shape
+        return shape.collations[position] if shape is not None and shape.collations else None
 
 
 @dataclass(slots=True, eq=False)

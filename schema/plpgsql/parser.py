@@ -218,7 +218,8 @@ class _Parser:
         word, subject, holder = reader.take().value, None, None
         if word == "case":
             if reader.key != "when":
-                subject, holder = source.expression("when"), nodes.Variable(SUBJECT, RECORD)
+                subject = source.expression("when")
+                holder = nodes.Variable(SUBJECT, RECORD, collation=source.heading.collation)
             reader.take()
         branches: list[tuple[nodes.Sql, nodes.Body]] = []
         while not branches or reader.accept_one_of(*(("when",) if word == "case" else ("elsif", "elseif"))):

@@ -9,6 +9,7 @@ from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.plpgsql.nodes import Reference, Scope, Sql, Variable
 from exdbsql.schema.syntax.reader import END, PARAMETER, Reader
+from exdbsql.schema.types.composite_types import Attribute
 from exdbsql.schema.types.sql_types import SqlType
 
 SELECT: Final = "SELECT "
@@ -28,7 +29,7 @@ class Types(Protocol):
         """The type or domain that a text names."""
         ...
 
-    def of_column(self, parts: Sequence[str]) -> SqlType:
+    def of_column(self, parts: Sequence[str]) -> Attribute:
         """``table.column%TYPE``."""
         ...
 
@@ -54,6 +55,8 @@ class Heading(NamedTuple):
     returns_void: bool = False
     has_outputs: bool = False
     is_procedure: bool = False
+    collation: str | None = None
+    """That of the call, which is the default of all text variables."""
 
 
 class Source:

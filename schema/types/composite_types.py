@@ -55,7 +55,7 @@ class Composite(SqlType):
         attributes = tuple((member.name, member.type) for member in self.members)
         made: dict[str, Any] = {
             "attributes": attributes,
-            "shape": Shape(attributes, composite=self),
+            "shape": Shape(attributes, (), self, tuple(member.collation for member in self.members)),
             "exact": None,
             "_guard": None,
         }

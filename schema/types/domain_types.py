@@ -74,3 +74,9 @@ class Domain(SqlType):
 def base_and_domain(declared: SqlType) -> tuple[SqlType, Domain | None]:
     """The type of the values, and the domain if `declared` is one."""
     return (declared.base, declared) if isinstance(declared, Domain) else (declared, None)
+
+
+def variable_collation(declared: SqlType, of_call: str | None) -> str | None:
+    """The collation of a routine's argument or variable. That of the call overrides that of a domain."""
+    base, domain = base_and_domain(declared)
+    return (of_call or (domain.collation if domain else None)) if (base.element or base).is_text else None

@@ -32,12 +32,14 @@ class Shape:
         attributes: the name and the `SqlType` of each field. In a driver, the types are None.
         sort_keys: the positions of the fields that have a collation, with the function that gives their sort key.
         composite: the named type of the records, or None.
+        collations: the name of the collation of each field, or None. It may be empty if no field has one.
         padded: the positions of the char(n) fields, whose trailing spaces do not count.
     """
 
     attributes: tuple[tuple[str, Any], ...]
     sort_keys: tuple[tuple[int, Callable[[Any], Any]], ...] = ()
     composite: Any = None
+    collations: tuple[str | None, ...] = ()
     names: tuple[str, ...] = field(init=False, compare=False)
     types: tuple[Any, ...] = field(init=False, compare=False)
     padded: tuple[int, ...] = field(init=False, compare=False)
@@ -118,7 +120,7 @@ class Record(Sequence[Any]):
         return f"Record({', '.join(f'{name}={value!r}' for name, value in zip(self.names, self.values, strict=True))})"
 
     def __reduce__(self) -> tuple[object, ...]:
-        return Record, (self.values, Shape(self.attributes, composite=self.shape.composite))
+        return Record, (self.values, Shape(self.attributes, (), self.shape.composite, self.shape.collations))
 
 
 def format_record(texts: Iterable[str | None]) -> str:

@@ -1,8 +1,7 @@
 """Resolves the types that only the binder can complete: the row types of views, and the types of routines."""
 
-from collections.abc import Sequence
-
-from exdbsql.engine.query.ir.plan import OutputColumn, output_columns
+from exdbsql.engine.query.ir.plan import Plan, output_columns
+from exdbsql.engine.query.semantics.collation_keys import result_collations
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.schema.model.dictionary import Dictionary
@@ -39,11 +38,12 @@ def view_row_type(dictionary: Dictionary, view: View) -> Composite:
     context = StatementContext.of(parsed, dictionary, ())
     context.only_checks = True
     assert isinstance(parsed.tree, syntax.Query)
-    return type_of_view(view, output_columns(settle(context, QueryBinder(context).bind(parsed.tree, None))))
+    return type_of_view(dictionary, view, settle(context, QueryBinder(context).bind(parsed.tree, None)))
 
 
-def type_of_view(view: View, columns: Sequence[OutputColumn]) -> Composite:
-    """The type of a view's rows, given the columns of its query."""
+def type_of_view(dictionary: Dictionary, view: View, query: Plan, width: int | None = None) -> Composite:
+    """The type of a view's rows. Its bound query may have hidden columns after the first `width`."""
+    columns, collations = output_columns(query)[:width], result_collations(dictionary, query)
     names = [*view.columns, *(column.name for column in columns[len(view.columns) :])]
-    members = (Attribute(name, column.type or TEXT) for name, column in zip(names, columns, strict=True))
+    members = (Attribute(names[at], one.type or TEXT, collation=collations.get(at)) for at, one in enumerate(columns))
     return composite_type(row_type_name(view.name), members, "view")

@@ -24,6 +24,7 @@ from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.model.references import replaced
 from exdbsql.schema.model.search_path import Names, split_identifiers
 from exdbsql.schema.model.stored_texts import texts_of
+from exdbsql.schema.values.array_text import parse_array
 
 
 def with_name_casts(text: str, names: Names) -> str:
@@ -67,6 +68,9 @@ def _candidates(text: str, names: Names) -> Iterator[Token]:
 
 
 def _names_object(value: str, names: Names) -> bool:
+    if value.startswith("{"):
+        with suppress(Error):
+            return any(_names_object(one, names) for one in parse_array(value, str).flat() if one)
     if len(value) > 3 * MAX_NAME_BYTES:
         return False
     parts = Context().run(split_identifiers, value)  # The truncation of an arbitrary string deserves no notice.

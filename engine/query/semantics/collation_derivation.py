@@ -8,6 +8,7 @@ from exdbsql.engine.query.catalog.directory import Trait, directory_of
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Column, Expr, Fold, RowSubquery, ScalarSubquery
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -22,6 +23,7 @@ from exdbsql.schema.types.collations import (
     missing_collation,
 )
 from exdbsql.schema.types.composite_types import Attribute, Composite
+from exdbsql.schema.types.domain_types import variable_collation
 
 COLLATE: Final = "COLLATE"
 """The name of the `Call` that marks a COLLATE clause until collations are applied."""
@@ -50,6 +52,16 @@ def with_implicit_collation(arg: Expr, name: str) -> Expr:
     return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg,), names=(("implicit", name),))
 
 
+def with_merged_collation(arg: Expr, args: Iterable[Expr]) -> Expr:
+    """An argument that has the collation of a call with `args`."""
+    return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg, *args), strict=False)
+
+
+def domain_collation(call: Expr) -> str | None:
+    """The collation of the domain that a routine returns."""
+    return variable_collation(call.routine.result_type, None) if isinstance(call, Call) and call.routine else None
+
+
 def with_collation(context: StatementContext, arg: Expr, name: str) -> Expr:
     """Bind ``arg COLLATE name``. A code point collation matters only if it can override an ICU collation."""
     known = context.dictionary
@@ -76,7 +88,17 @@ def is_collatable(expr: Expr) -> bool:
 
 
 def row_members(call: Expr) -> tuple[Attribute, ...]:
-    """The fields of a function in FROM that returns a composite type."""
+    """The fields of a function in FROM that returns a composite type, or has an output of a collated domain."""
+    match call:
+        case Call(routine=None, args=(Call(routine=RoutineCall() as called),)) if len(called.routine.outputs) > 1:
+            pairs = zip(called.routine.arguments, called.argument_types, strict=True)
+            outputs = tuple(
+                Attribute(one.name, kind, collation=variable_collation(kind, None))
+                for one, kind in pairs
+                if one in called.routine.outputs
+            )
+            if "record_fields" in dict(call.names) and any(one.collation for one in outputs):
+                return outputs
     return call.type.members if isinstance(call.type, Composite) else ()
 
 
@@ -180,8 +202,10 @@ class Collations:
 
     def _derive(self, expr: Expr) -> Derivation:
         match expr:
-            case Call() if expr.name == COLLATE:
+            case Call() if expr.name == COLLATE and expr.names:
                 return Derivation(frozenset([expr.names[0][1]]), explicit=expr.names[0][0] != "implicit")
+            case Call() if name := domain_collation(expr):
+                return self._of_call(expr, name)
             case Call(name="field", args=(Expr(type=Composite(members=members)),)):
                 name = members[int(expr.template.rpartition("[")[2][:-1])].collation
                 return Derivation(frozenset([name] if name else ()))
@@ -194,6 +218,10 @@ class Collations:
             case ScalarSubquery() | RowSubquery():
                 return _merged(self.output(expr.plan, i) for i in range(len(p.output_columns(expr.plan))))
         return self._of(tuple(getattr(expr, name) for name in p.CHILD_FIELDS[type(expr)]))
+
+    def _of_call(self, call: Expr, default: str | None) -> Derivation:
+        found = self._of(getattr(call, "args", ()))
+        return found if found.names or default is None else Derivation(frozenset([default]))
 
     def _column(self, rel: int, index: int) -> Derivation:
         if rel in self._tables:
@@ -215,5 +243,5 @@ class Collations:
                 if members := row_members(calls[index]):
                     name = members[index - calls.index(calls[index])].collation
                     return Derivation(frozenset([name] if name else ()))
-                return Derivation(self._of(getattr(calls[index], "args", ())).names)
+                return Derivation(self._of_call(calls[index], domain_collation(calls[index])).names)
         return Derivation()

@@ -20,7 +20,13 @@ from exdbsql.engine.query.ir.statements import (
     as_tuple,
 )
 from exdbsql.engine.query.library import icu
-from exdbsql.engine.query.semantics.collation_derivation import COLLATE, Collations, has_icu_column, row_members
+from exdbsql.engine.query.semantics.collation_derivation import (
+    COLLATE,
+    Collations,
+    domain_collation,
+    has_icu_column,
+    row_members,
+)
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.nondeterministic import EqualityKeys, KeyFunction, key_call, keyed_plan
 from exdbsql.engine.query.semantics.padding_keys import has_mixed_padding, with_padding_keys
@@ -47,9 +53,30 @@ def collate_statement(
 
     `ctes` are the CTEs that it does not contain, and `rows` the tables of the relations that it does not scan.
     """
+    nodes, collations = _analyzed(context.dictionary, body, ctes, rows)
+    context.result_collations = {}
+    if collations is not None:
+        if isinstance(body, (p.Plan, Change)):
+            context.result_collations = collations.of_result(_result(body))
+        body = _Rewriter(collations, context).apply(body)
+    if has_mixed_padding(nodes):
+        body = with_padding_keys(context, body, nodes)
+    return body
+
+
+def result_collations(dictionary: Dictionary, query: p.Plan) -> dict[int, str]:
+    """The user-defined collations of the columns of a query to which they have not yet been applied."""
+    collations = _analyzed(dictionary, query, (), None)[1] if dictionary.collations else None
+    return {} if collations is None else collations.of_result(query)
+
+
+def _analyzed(
+    dictionary: Dictionary, body: Any, ctes: tuple[tuple[int, p.Plan | Change], ...], rows: Mapping[int, Table] | None
+) -> tuple[list[Any], Collations | None]:
+    """The nodes of a statement, and its collations if it has any."""
     parts = body, *(part for _, part in ctes)
     nodes = [node for part in parts for node in p.walk(as_tuple(part))]
-    tables = {node.rel: context.dictionary.table(node.table) for node in nodes if isinstance(node, p.Scan)}
+    tables = {node.rel: dictionary.table(node.table) for node in nodes if isinstance(node, p.Scan)}
     tables.update(rows or {})
     for part in parts:
         if isinstance(part, Change):
@@ -57,13 +84,8 @@ def collate_statement(
         if isinstance(part, Insert) and part.conflict is not None:
             tables[part.conflict.old_rel] = tables[part.conflict.excluded_rel] = part.row.table
     if any(map(has_icu_column, tables.values())) or any(map(_is_clause, nodes)):
-        plans = {number: part if isinstance(part, p.Plan) else _returned(part) for number, part in ctes}
-        collations = Collations(context.dictionary, nodes, tables, plans)
-        context.result_collations = collations.of_result(body) if isinstance(body, p.Plan) else {}
-        body = _Rewriter(collations, context).apply(body)
-    if has_mixed_padding(nodes):
-        body = with_padding_keys(context, body, nodes)
-    return body
+        return nodes, Collations(dictionary, nodes, tables, {number: _result(part) for number, part in ctes})
+    return nodes, None
 
 
 def collate_definition(
@@ -88,15 +110,17 @@ def column_key(table: Table, part: IndexColumn, rel: int) -> Expr:
 
 
 def _is_clause(node: Any) -> bool:
-    """Whether a node is a COLLATE clause, or reads the fields of a row type that has collations."""
+    """Whether a node is a COLLATE clause, or has a collation from a row type or a domain."""
     if type(node) is not Call:
         return type(node) is p.FunctionScan and any(one.collation for call in node.calls for one in row_members(call))
     members = getattr(node.args[0].type, "members", ()) if node.name == "field" else ()
-    return node.name == COLLATE or any(one.collation for one in members)
+    return node.name == COLLATE or bool(domain_collation(node)) or any(one.collation for one in members)
 
 
-def _returned(change: Change) -> p.Plan:
-    returning = change.returning or Returning((), ())
+def _result(part: p.Plan | Change) -> p.Plan:
+    if isinstance(part, p.Plan):
+        return part
+    returning = part.returning or Returning((), ())
     return p.Values((returning.exprs,), returning.columns)
 
 
@@ -166,9 +190,12 @@ class _Rewriter:
             return replace(new, routine=new.routine._replace(collation=self._collations.user_defined(*old.args)))
         if old.name == "record":
             keys = [(i, partial(_sort_key, name)) for i, arg in enumerate(old.args) if (name := self._name(arg))]
-            return replace(
-                new, names=tuple((label, replace(shape, sort_keys=tuple(keys))) for label, shape in new.names)
+            names = tuple(map(self._collations.user_defined, old.args))
+            shapes = (
+                (label, replace(shape, sort_keys=tuple(keys), collations=shape.collations or names))
+                for label, shape in new.names
             )
+            return replace(new, names=tuple(shapes))
         if old.name.partition(" ")[0] in _INEQUALITIES:
             return replace(new, args=self._pairs(old.args, new.args))
         if old.name not in ("greatest", "least", "lower", "upper", "ILIKE") or not (name := self._name(*old.args)):

@@ -17,7 +17,11 @@ read_constants: Final[ContextVar[dict[str, str] | None]] = ContextVar("read_cons
 
 def read_names(text: Expr, target: SqlType, *, is_compared: bool) -> Expr:
     """`text` as a `target`. In a comparison, as in ``conrelid::regclass = 't'``, an unknown name equals no value."""
-    if isinstance(text, Const) and target.is_oid_alias and (found := read_constants.get()) is not None:
+    if (
+        isinstance(text, Const)
+        and (target.element or target).is_oid_alias
+        and (found := read_constants.get()) is not None
+    ):
         found[text.value] = target.name
     value = convert(text, target)
     if not (is_compared and target.is_oid_alias and isinstance(value, Call) and value.name == NAME_CONVERSION):

@@ -30,6 +30,8 @@ class SystemColumns(NamedTuple):
     xmax: Expr | None = None
     leaf: Column | None = None
     """In a partitioned table, the number of the row's leaf."""
+    is_written: Expr | None = None
+    """In RETURNING, whether the statement has inserted or updated the row."""
 
 
 @dataclass(slots=True)

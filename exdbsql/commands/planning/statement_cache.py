@@ -275,7 +275,7 @@ def _column_info(column: Any) -> ColumnInfo:
     if kind is None:
         return ColumnInfo(column.name, "text")
     name = kind.represented_as.name if kind.fields is None else f"{kind.name} {kind.fields}"
-    return ColumnInfo(column.name, name, kind.length, kind.precision, kind.scale, sql_type=kind, origin=column.origin)
+    return ColumnInfo(column.name, name, kind.length, kind.precision, kind.scale, kind, column.origin, column.collation)
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,6 @@ from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.functions.output_forms import with_oids_of_names
 from exdbsql.engine.routines.compiler import compile_block, compile_routine, compile_trigger
 from exdbsql.engine.txn.routine_host import (
-    Columns,
     NestedStatement,
     RoutineCall,
     RoutineFunction,
@@ -50,6 +49,7 @@ from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.record import Shape
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard, as_error
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.routines.call_stack import Activation, CallStack, too_deep
@@ -58,7 +58,7 @@ from exdbsql.session.routines.functions import SessionFunction
 from exdbsql.session.routines.loops import LoopRows
 from exdbsql.session.routines.non_volatile import NonVolatilePlan
 from exdbsql.session.routines.statements import NestedPlan
-from exdbsql.session.routines.utilities import NestedUtility, columns_of
+from exdbsql.session.routines.utilities import NestedUtility, record_of
 from exdbsql.session.transactions.commits import Committer
 
 _KEPT_FUNCTIONS: Final = 1000
@@ -260,7 +260,7 @@ class SessionHost:
 
     def begin_with(self, txn: Transaction, modes: Modes) -> bool:
         """SET TRANSACTION. Return False unless it directly follows the COMMIT or ROLLBACK of a procedure."""
-        if self.stack.unused is not txn or txn.by_table or not self._may_commit:
+        if self.stack.unused is not txn or txn.by_table or self._block.locks.ids.own or not self._may_commit:
             return False
         block = self._block
         self.guard.running.shield()
@@ -356,7 +356,7 @@ class SessionHost:
         self._block.locks.effects.append(lambda: self._block.cursors.pop(name, None))
         return name
 
-    def fetch(self, txn: Transaction, name: str, direction: str, count: int | None) -> tuple[Columns, list[Row]]:
+    def fetch(self, txn: Transaction, name: str, direction: str, count: int | None) -> tuple[Shape, list[Row]]:
         """Move a cursor, and return the rows on the way."""
         self.stack.use_block(txn)
         if (cursor := self._block.cursors.get(name)) is not None:
@@ -366,7 +366,7 @@ class SessionHost:
         shape, rows, _, _ = self.stack.fetching(
             self.guard.reentered, partial(run_cursor, self.session, Fetch(name, *how))
         )
-        return columns_of(shape) or (), with_oids_of_names(rows or [], shape.named_types)
+        return record_of(shape), with_oids_of_names(rows or [], shape.named_types)
 
     def current_key(self, txn: Transaction, name: str, table: str, changes_key: bool) -> tuple[Any, ...]:
         """The primary key or the ``ctid`` of the row of a table that a cursor is on."""

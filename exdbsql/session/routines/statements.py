@@ -12,6 +12,7 @@ from exdbsql.engine.mvcc.catalog import definitions_in_force
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.query.prepare import Bound
+from exdbsql.engine.query.prepared import record_shape
 from exdbsql.engine.txn.routine_host import Columns, Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
@@ -80,6 +81,7 @@ class NestedPlan:
         self.called = statement.procedure and statement.procedure.routine
         if columns != self.columns:
             self.columns = columns
+        self.record = record_shape(statement.columns or ())
         self.planned, self.tag, self._bound, self._cache = planned, planned.shape.kind, bound, cache
         return planned
 

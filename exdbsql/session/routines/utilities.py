@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import replace
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, Final, Protocol, cast
 
 from exdbsql.commands.cluster_statements import AlterCluster
@@ -34,6 +34,7 @@ from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.table_locks import is_concurrent
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.functions.output_forms import with_oids_of_names
+from exdbsql.engine.query.prepared import ResultColumn, record_shape
 from exdbsql.engine.txn.routine_host import Columns, Variable
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
@@ -43,6 +44,7 @@ from exdbsql.schema.model.access import denied
 from exdbsql.schema.model.ddl_statements import CreateDatabase, DropDatabase
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.values import record
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.routines.call_stack import CallStack
@@ -52,9 +54,11 @@ from exdbsql.session.routines.statements import NestedPlan
 _TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
 
 
-def columns_of(shape: Shape) -> Columns | None:
-    """The names and types of a result."""
-    return None if shape.columns is None else tuple((one.name, one.sql_type or TEXT) for one in shape.columns)
+@lru_cache(maxsize=64)
+def record_of(shape: Shape) -> record.Shape:
+    """The shape of the rows of an answer. All fetches from a cursor get the same object."""
+    columns = shape.columns or ()
+    return record_shape([ResultColumn(one.name, one.sql_type or TEXT, collation=one.collation) for one in columns])
 
 
 class _Host(Protocol):
@@ -112,8 +116,8 @@ class NestedUtility:
             return 0
         shape, rows, count, _ = self._in_block(txn, partial(self._run, values))
         self.tag, self.shape = self.tag if self._query else shape.kind, shape
-        if (columns := columns_of(shape)) != self.columns:
-            self.columns = columns
+        self.record = record_of(shape)
+        self.columns = None if shape.columns is None else self.record.attributes
         return max(count, 0) if rows is None else with_oids_of_names(rows, shape.named_types)
 
     def _in_block(self, txn: Transaction, work: Callable[[], Answer]) -> Answer:

@@ -304,6 +304,8 @@ class TransactionBlock:
         self.failed = self.is_open
         if self.locks.active:
             self.locks.rollback_to(self._savepoints[-1].locks if self._savepoints else NO_LOCKS)
+            if not self._savepoints:
+                self.locks.ids.end()
 
     def check_not_failed(self) -> None:
         """Refuse a statement in a failed block.

@@ -53,7 +53,7 @@ from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import INTEGER, TEXT, XID
+from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, XID
 
 C = TypeVar("C", Insert, Update, Delete, Merge)
 
@@ -109,9 +109,11 @@ class ChangeBinder:
             checks = self.views.write_checks(self._written())
             self.row = replace(self.row, write_checks=(*self.row.write_checks, *checks))
 
-    def _written(self, xmax: Expr | None = None, leaf: Column | None = None) -> Source:
+    def _written(self, xmax: Expr | None = None, leaf: Column | None = None, is_written: Expr | None = None) -> Source:
         written = self._source(self.target.alias, self.row.row_rel)
-        written.system = SystemColumns(None if self.target.system is None else self.target.system.row_id, xmax, leaf)
+        written.system = SystemColumns(
+            None if self.target.system is None else self.target.system.row_id, xmax, leaf, is_written
+        )
         return written
 
     def _source(self, alias: str, rel: int) -> Source:
@@ -280,13 +282,16 @@ class ChangeBinder:
         mark = Column(XID, False, self.row.row_rel, len(self.table.columns), "xmax")
         xmax = mark if is_upsert else None if isinstance(node, (syntax.Delete, syntax.Merge)) else Const(XID, False, 0)
         leaf = Column(INTEGER, False, mark.rel, mark.index + 2, "leaf")
-        written = self.views.row(self._written(xmax, leaf if self.table.partition_key else None)).source
+        action = Column(TEXT, False, mark.rel, mark.index + 1, "merge_action")
+        is_written: Expr = Const(BOOLEAN, False, xmax is not None)
+        if isinstance(node, syntax.Merge):
+            is_written = operators.comparison(context, node, "!=", action, Const(TEXT, False, "DELETE"))
+        written = self.views.row(self._written(xmax, leaf if self.table.partition_key else None, is_written)).source
         scope.add(written)
         if joined is not None:
             scope.relations += joined.relations[1:]
             scope.sources += joined.sources[1:]
             scope.visible += joined.visible[len(written.names) :]
-        action = Column(TEXT, False, written.rel, mark.index + 1, "merge_action")
         context.made["merge action"] = action if isinstance(node, syntax.Merge) else None
         outputs = bind_targets(self.binder(scope, "RETURNING"), node.returning)
         del context.made["merge action"]

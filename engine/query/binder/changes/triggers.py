@@ -29,8 +29,10 @@ _OF_MOVED_ROW: Final[tuple[Event, ...]] = ("UPDATE", "DELETE", "INSERT")
 
 def view_as_table(dictionary: Dictionary, view: View) -> Table:
     """A table with the columns of a view."""
-    attributes, defaults = view_row_type(dictionary, view).attributes or (), dict(view.defaults)
-    columns = tuple(model.Column(name, kind, default=defaults.get(name)) for name, kind in attributes)
+    members, defaults = view_row_type(dictionary, view).members, dict(view.defaults)
+    columns = tuple(
+        model.Column(one.name, one.type, default=defaults.get(one.name), collation=one.collation) for one in members
+    )
     return Table(0, view.name, TableKind.LOCAL, columns)
 
 

@@ -124,7 +124,7 @@ class FromBinder:
         for i, (name, column) in enumerate(zip(view.columns, columns, strict=False)):
             columns[i] = OutputColumn(name, column.type, column.nullable)
         source = self.add(node, alias, rel, columns)
-        source.row_type = type_of_view(view, columns)
+        source.row_type = type_of_view(self.context.dictionary, view, plan, len(columns))
         source.schemas, source.origins = (
             schemas_of(view),
             _own_columns(self.context.dictionary.oid_of.relation(view.name), source),

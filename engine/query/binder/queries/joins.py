@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
+from exdbsql.engine.query.binder.routines.user_operators import require_built_in
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.scalars.whole_rows import with_markers
 from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
@@ -107,6 +108,7 @@ class JoinBinder:
         log = self._context.name_log
         if log is not None:
             log.joins[node] = names
+        binder = ExpressionBinder(self._context, self._scope, self._owner.queries, "JOIN/USING")
         conditions: list[Expr] = []
         merged: list[Visible] = []
         for name in names:
@@ -114,6 +116,7 @@ class JoinBinder:
                 message = f'column name "{name}" appears more than once in USING clause'
                 raise self._context.error(node, message, sqlstate.DUPLICATE_COLUMN)
             a, b = self._common_column(node, left, name, "left"), self._common_column(node, right, name, "right")
+            require_built_in(binder, "=", a.expr(), b.expr())
             conditions.append(operators.comparison(self._context, node, "==", a.expr(), b.expr()))
             merged.append(self._merged(node, a, b))
             if log is not None:

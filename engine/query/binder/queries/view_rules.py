@@ -74,7 +74,7 @@ def _analyzed(dictionary: Dictionary, view: View) -> SimpleView | str:
         return "containing TABLESAMPLE"
     columns = p.output_columns(plan)
     positions = tuple(None if one.origin is None else one.origin[1] - 1 for one in columns)
-    return SimpleView(view, query, item, base, type_of_view(view, columns), positions)
+    return SimpleView(view, query, item, base, type_of_view(dictionary, view, plan), positions)
 
 
 def _forbidden_clause(query: syntax.Query) -> str | None:

@@ -134,11 +134,22 @@ def built_in_only(bind: Callable[[ExpressionBinder, Any], Expr]) -> Callable[[Ex
 
 
 def _refuse_implied(binder: ExpressionBinder, node: syntax.Expression) -> None:
+    for symbol, left, right in implied_operations(node):
+        if _names_with(binder, symbol) and not isinstance(left, syntax.Row):
+            require_built_in(binder, symbol, binder.bind(left), binder.bind(right))
+
+
+def _names_with(binder: ExpressionBinder, symbol: str) -> Names | None:
+    """The names in which an implied operator is looked up, if they have a user-defined one."""
     trial = current_trial.get()
-    names = binder.context.names if trial is None else trial.names
-    for symbol, left, right in implied_operations(node) if names.path.finds_operators and names.has_operators else ():
-        if names.operators((symbol,)) and not isinstance(left, syntax.Row):
-            for one in _best(binder, names, (symbol,), [binder.bind(left), binder.bind(right)]):
-                if one.routine is not None:
-                    message = f"the user-defined operator {one.routine} is not supported where a keyword implies it"
-                    raise NotSupportedError(message, hint=f"Write {symbol} or {symbol} ANY (...).")
+    names: Names = binder.context.names if trial is None else trial.names
+    return names if names.path.finds_operators and names.has_operators and names.operators((symbol,)) else None
+
+
+def require_built_in(binder: ExpressionBinder, symbol: str, left: Expr, right: Expr) -> None:
+    """Refuse an implied operation for which PostgreSQL would use a user-defined operator."""
+    if binder.context.dictionary.routines and (names := _names_with(binder, symbol)):
+        for one in _best(binder, names, (symbol,), [left, right]):
+            if one.routine is not None:
+                message = f"the user-defined operator {one.routine} is not supported where the syntax implies it"
+                raise NotSupportedError(message, hint=f"Write {symbol} or {symbol} ANY (...) between single values.")

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder.routines import user_operators
 from exdbsql.engine.query.binder.scalars import records, whole_rows
 from exdbsql.engine.query.ir.expressions import (
     Call,
@@ -194,6 +195,8 @@ def in_list(binder: ExpressionBinder, node: syntax.InList) -> Expr:
 
 def compared(binder: ExpressionBinder, node: syntax.Expression, op: str, left: list[Expr], right: list[Expr]) -> Expr:
     """``left op right`` for rows of the same width: the first column that differs decides."""
+    for a, b in zip(left, right, strict=True):
+        user_operators.require_built_in(binder, {"==": "=", "!=": "<>"}.get(op, op), a, b)
     if op in ("==", "!="):
         pairs = zip(left, right, strict=True)
         equal = conjunction([operators.comparison(binder.context, node, "==", a, b) for a, b in pairs]) or true()

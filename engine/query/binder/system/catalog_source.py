@@ -10,6 +10,7 @@ from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.view_text import with_column_names
 from exdbsql.engine.query.ir.plan import output_columns
+from exdbsql.engine.query.semantics.collation_keys import result_collations
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.overrides import bind_stored
@@ -35,7 +36,8 @@ def _query_columns(query: str, dictionary: Dictionary) -> tuple[Column, ...]:
     context = StatementContext(query, dictionary, Placeholders(), ())
     context.only_checks = True
     _, plan = QueryBinder(context).bind_text(query, 0)
-    return tuple(Column(column.name, column.type or TEXT) for column in output_columns(plan))
+    columns, collations = output_columns(plan), result_collations(dictionary, plan)
+    return tuple(Column(one.name, one.type or TEXT, collation=collations.get(at)) for at, one in enumerate(columns))
 
 
 def _items(text: str) -> Iterator[str]:

@@ -23,7 +23,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
-from exdbsql.schema.types.sql_types import BIGINT, TID, XID
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, TID, XID
 
 NAMES: Final = ("ctid", "xmin", "xmax")
 _NEED_KEYS: Final = re.compile("ctid|xmin", re.IGNORECASE)
@@ -91,8 +91,8 @@ def _version(context: StatementContext, source: Source, system: SystemColumns) -
     assert source.table is not None
     values = map(source.implicit_column, range(len(source.names)))
     row_id = Const(BIGINT, True, None) if system.row_id is None else key_of(source)[0]
-    args: tuple[Expr, ...] = (row_id, *values)
-    template = f"row_version(txn, table, {system.xmax is not None}, {', '.join(f'{{{i}}}' for i in range(len(args)))})"
+    args: tuple[Expr, ...] = (system.is_written or Const(BOOLEAN, False, False), row_id, *values)
+    template = f"row_version(txn, table, {', '.join(f'{{{i}}}' for i in range(len(args)))})"
     if source.optional:
         template, args = f"(None if {{{len(args)}}} is None else {template})", (*args, key_of(source)[0])
     function = partial(version_in_leaf, context.dictionary) if source.table.partition_key else row_version
