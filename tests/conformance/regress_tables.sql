@@ -1,5 +1,6 @@
 -- Small substitutes for the tables that PostgreSQL's regression files share. They have the expected columns, but other
 -- rows than the originals.
+GRANT ALL ON SCHEMA public TO PUBLIC;
 CREATE TABLE char_tbl (f1 char(4));
 INSERT INTO char_tbl VALUES ('k'), ('kl'), ('klmn'), ('klmn');
 CREATE TABLE varchar_tbl (f1 varchar(4));
