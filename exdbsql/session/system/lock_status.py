@@ -1,11 +1,12 @@
 """Implements ``pg_locks`` and ``pg_blocking_pids`` for the sessions of one node."""
 
+from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Final
 
 from exdbsql.cluster.locks.table import ALL, LockInfo, LockRequest, Space
 from exdbsql.schema.base import lock_modes as modes
-from exdbsql.session.session import SessionRegistry
+from exdbsql.session.session import Session, SessionRegistry
 
 _ROW_MODES: Final = {modes.KEY_SHARE: "AccessShareLock", modes.SHARED: "ShareLock", modes.PROBE: "ShareLock"}
 
@@ -45,10 +46,9 @@ def lock_status(database: SessionRegistry) -> list[dict[str, object]]:
         row: dict[str, object] = {
             "locktype": lock_type(lock.space),
             "database": database.engine.dictionary.oid_of.database(session.coordination.database_name),
-            "pid": session.pid,
+            **_holder(session),
             "mode": modes.NAMES.get(lock.mode, "ShareLock" if lock.mode == modes.AWAIT_WRITERS else "ExclusiveLock"),
             "granted": lock.granted,
-            "fastpath": False,
             "waitstart": awaited and datetime.fromtimestamp(awaited[1], UTC),
         }
         table_id = lock.key if lock.space == modes.RELATIONS else None
@@ -62,7 +62,27 @@ def lock_status(database: SessionRegistry) -> list[dict[str, object]]:
             relation = database.engine.tables_by_id.get(table_id) or database.engine.dictionary.sequence_by_id(table_id)
             row["relation"] = None if relation is None else database.engine.dictionary.oid_of.relation(relation.name)
         rows[tuple(row.items())] = row
-    return list(rows.values())
+    return [*rows.values(), *_id_locks(sessions.values())]
+
+
+def _holder(session: Session) -> dict[str, object]:
+    """The columns that identify a transaction. Its start time tells it from the session's other transactions."""
+    number = int(session.block.started * 1_000_000) % 2**32
+    return {"pid": session.pid, "virtualtransaction": f"{session.pid}/{number}", "fastpath": False}
+
+
+def _id_locks(sessions: Iterable[Session]) -> Iterator[dict[str, object]]:
+    """As in PostgreSQL, a transaction holds its own ID."""
+    for session in sessions:
+        if (own := transaction_id(session)) is not None:
+            lock = {"locktype": "transactionid", "transactionid": own, "mode": "ExclusiveLock", "granted": True}
+            yield _holder(session) | lock
+
+
+def transaction_id(session: Session) -> int | None:
+    """The ``xid`` of a session's transaction, if it has asked for one."""
+    own = session.coordination.ids.own
+    return None if own is None else own.id % 2**32
 
 
 def blocking_pids(database: SessionRegistry, pid: int) -> list[int]:

@@ -52,6 +52,17 @@ def test_an_id_lasts_for_its_transaction(con, modes, end, status):
     assert value(con, f"SELECT txid_status({own + 1})") == "committed"
 
 
+def test_an_id_leads_to_the_locks_of_its_transaction(database, con):
+    other = database.connect()
+    run(other, "SELECT pg_advisory_lock(1)")
+    own = value(con, "BEGIN; LOCK event IN SHARE MODE; SELECT txid_current()")
+    locks = f"""SELECT held.locktype, held.mode FROM pg_locks AS id JOIN pg_locks AS held USING (virtualtransaction)
+        WHERE id.transactionid = '{own}' ORDER BY 1"""
+    assert run(other, locks).fetchall() == [("relation", "ShareLock"), ("transactionid", "ExclusiveLock")]
+    run(con, "COMMIT")
+    assert run(other, locks).fetchall() == []
+
+
 def test_a_transaction_with_ddl_commits_its_id(con):
     own = value(con, "BEGIN; ALTER TABLE event ADD m int; SELECT txid_current_if_assigned()")
     assert value(con, f"COMMIT; SELECT txid_status({own})") == "committed"
