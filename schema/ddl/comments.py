@@ -39,6 +39,8 @@ def read_comment(reader: TokenReader) -> DdlStatement:
     elif reader.accept("constraint"):
         name = reader.name("a constraint name")
         reader.expect("on")
+        if reader.next_is("domain") and (after := reader.peek(1)) and not (after.is_word("is") or after.is_symbol(".")):
+            raise reader.not_supported("COMMENT ON CONSTRAINT ... ON DOMAIN")
         key = CommentKey("CONSTRAINT", read_relation_name(reader), name)
     else:
         raise unsupported_object(reader, "COMMENT ON", None)

@@ -46,6 +46,8 @@ _MISSING: Final[dict[str, str | None]] = {
     "macaddr": "Use text.",
     "point": None,
 }
+_MISSING_UNRESERVED: Final = ("box", "circle", "line", "lseg", "macaddr8", "path", "polygon")
+"""Further types of PostgreSQL. A user-defined type may have their names."""
 _ELSEWHERE: Final[dict[str, str]] = {
     "string": "text",
     "str": "text",
@@ -389,6 +391,8 @@ def _unknown(reader: TokenReader, token: Token) -> Exception:
     following = reader.peek()
     if following is not None and following.is_symbol("."):
         name += reader.take().value + reader.take().value
+    if name in _MISSING_UNRESERVED:
+        return reader.not_supported(f"the type {name}", at=token)
     hint = (
         f'did you mean "{_ELSEWHERE[name]}"?'
         if name in _ELSEWHERE

@@ -203,7 +203,7 @@ def _declared() -> Iterator[Signature]:
     for attribute, more in (("restrict", ("integer",)), ("join", ("smallint", "internal"))):
         args = ("internal", "oid", "internal", *more)
         yield from (Signature(name, args, DOUBLE.name, volatility="s") for name in ESTIMATORS[attribute])
-    yield from (Signature(one.name, one.args, one.args[0]) for one in OPERATOR_FUNCTIONS.values())
+    yield from (Signature(one.name, one.args, one.result or one.args[0]) for one in OPERATOR_FUNCTIONS.values())
     for signatures in (_operators, _aggregates, _window_functions, _io_functions):
         yield from signatures()
 
