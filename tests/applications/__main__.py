@@ -2,11 +2,12 @@
 
 import argparse
 import os
-import shutil
 import subprocess
 import sys
 import time
 from pathlib import Path
+
+from tests.applications import namespace
 
 ROOT = Path(__file__).resolve().parents[2]
 JOURNEYS = Path(__file__).resolve().parent / "journeys"
@@ -20,12 +21,6 @@ def declared(name, variable):
     """The value of a variable at the head of an application's script, or the empty string."""
     lines = (JOURNEYS / name / "run.sh").read_text(encoding="utf-8").splitlines()
     return next((line.partition("=")[2].strip("'") for line in lines if line.startswith(f"{variable}=")), "")
-
-
-def isolated(*command):
-    """The command in a network namespace of its own. Its processes end with it."""
-    as_root = ["--map-root-user"] if os.geteuid() else []
-    return ["unshare", *as_root, "--net", "--pid", "--mount-proc", "--kill-child", *command]
 
 
 def succeeds(command, log, timeout_s):
@@ -46,7 +41,7 @@ def check(name, cache, server):
     if not succeeds(["bash", script, "install", folder], log, INSTALL_TIMEOUT_S):
         return "NOT INSTALLED", log
     log = folder / f"{server}.log"
-    command = isolated(sys.executable, "-m", "tests.applications.inside", server, script, folder)
+    command = namespace.isolated(sys.executable, "-m", "tests.applications.inside", server, script, folder)
     if succeeds(command, log, RUN_TIMEOUT_S):
         return "passed", log
     return ("blocked" if server == "exdbsql" and declared(name, "BLOCKED_BY") else "FAILED"), log
@@ -63,7 +58,7 @@ def main():
     server = "replay" if options.replay else "postgresql" if options.postgresql else "exdbsql"
     if unknown := [name for name in options.names if name not in known]:
         parser.error(f"unknown application {unknown[0]}; choose from {', '.join(known)}")
-    if not shutil.which("unshare") or subprocess.call(isolated("true")):
+    if not namespace.available():
         sys.exit("the applications run only in a network namespace, and unshare cannot create one")
     options.cache.mkdir(parents=True, exist_ok=True)
     if options.cache.stat().st_uid != os.geteuid():

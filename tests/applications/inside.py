@@ -9,6 +9,7 @@ from pathlib import Path
 
 from benchmarks.postgres_server import PostgresServer
 from exdbsql.daemon.local_cluster import LocalCluster
+from tests.applications.namespace import start_loopback
 from tests.applications.replay import LOG_SETTINGS, replay
 
 
@@ -32,7 +33,7 @@ def postgresql(settings):
 
 
 def main(server, script, folder):
-    subprocess.run([shutil.which("ip") or "/usr/sbin/ip", "link", "set", "lo", "up"], check=True)
+    start_loopback()
     settings = LOG_SETTINGS if server == "replay" else ()
     with exdbsql(Path(folder)) if server == "exdbsql" else postgresql(settings) as urls:
         environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8", "URLS": " ".join(urls)}

@@ -3,15 +3,28 @@
 import argparse
 import os
 import signal
+import subprocess
 import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from . import django_suite, isolation_suite, regress_suite, report, servers, sqlalchemy_suite
+from tests.applications import namespace
+
+from . import django_suite, isolation_suite, psycopg2_suite, regress_suite, report, servers, sqlalchemy_suite
 from .suite import Suite, read_outcomes
 
-SUITES = {suite.package: suite for suite in (django_suite.SUITE, sqlalchemy_suite.SUITE)}
+SUITES = {suite.package: suite for suite in (django_suite.SUITE, sqlalchemy_suite.SUITE, psycopg2_suite.SUITE)}
 POSTGRESQL_SUITES = {suite.NAME: suite.check for suite in (isolation_suite, regress_suite)}
+
+
+def check_in_namespace(suite: Suite, options: argparse.Namespace) -> bool:
+    """Repeat this command for one suite, in a new network namespace."""
+    # In the namespace of another user, the server could not switch to an unprivileged account.
+    if os.geteuid() or not namespace.available():
+        print(f"{suite.package}: SKIPPED. It needs root, and a network namespace from unshare.")
+        return options.suite is None
+    arguments = sys.argv[1:] if options.suite else [suite.package, *sys.argv[1:]]
+    return subprocess.call(namespace.isolated(sys.executable, "-m", __package__, *arguments, "--in-namespace")) == 0
 
 
 def check(suite: Suite, options: argparse.Namespace) -> bool:
@@ -20,6 +33,10 @@ def check(suite: Suite, options: argparse.Namespace) -> bool:
         sys.exit(f"{suite.package} runs only with {', '.join(suite.drivers)}")
     folder = options.folder.resolve()
     source = suite.install(folder)
+    if options.in_namespace:
+        namespace.start_loopback()
+    elif suite.needs_namespace:
+        return check_in_namespace(suite, options)
     reference = folder / f"{suite.package}-postgresql.jsonl"
 
     def run(server, driver, results, tests):
@@ -68,6 +85,7 @@ def main() -> int:
     parser.add_argument("--regress", type=Path, default=regress, help="folder of PostgreSQL's regression SQL")
     running = os.environ.get("EXDBSQL_POSTGRESQL") or None
     parser.add_argument("--postgresql", default=running, help="connection string of a running server, for regress")
+    parser.add_argument("--in-namespace", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # The servers must stop too.
     results = [check(suite, options) for name, suite in SUITES.items() if options.suite in (None, name)]

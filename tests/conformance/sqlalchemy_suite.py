@@ -12,7 +12,7 @@ from psycopg.conninfo import conninfo_to_dict
 
 import exdbsql
 
-from .suite import Suite
+from .suite import PLUGINS, Suite
 
 DRIVERS = ("psycopg", "embedded", "remote", "embedded-async", "remote-async")
 
@@ -40,15 +40,14 @@ def create_database(dsn: str, driver: str) -> str:
 
 def run(source: Path, environment: dict[str, str], tests: Sequence[str]) -> None:
     url = create_database(environment["CONFORMANCE_DSN"], environment["CONFORMANCE_DRIVER"])
-    path = os.pathsep.join(
-        map(str, (source / "lib", Path(exdbsql.__file__).parents[1], Path(__file__).parent / "sqlalchemy_site"))
-    )
+    path = os.pathsep.join(map(str, (source / "lib", Path(exdbsql.__file__).parents[1], PLUGINS)))
     log = Path(environment["CONFORMANCE_RESULTS"]).with_suffix(".log")
     print(f"  {log}", flush=True)
     with log.open("wb") as output:
         subprocess.run(
             [
-                *(sys.executable, "-m", "pytest", "test/dialect/test_suite.py", "-p", "conformance_plugin"),
+                *(sys.executable, "-m", "pytest", "test/dialect/test_suite.py"),
+                *("-p", "sqlalchemy_plugin", "-p", "outcomes_plugin"),
                 *("--maxfail=0", "--timeout=120", "--tb=no", "-p", "no:logging"),
                 f"--dburi={url}",
                 *(f"--only={test}" for test in tests),

@@ -8,6 +8,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+PLUGINS = Path(__file__).with_name("plugins")
+
 
 @dataclass(frozen=True)
 class Outcome:
@@ -31,6 +33,8 @@ class Suite:
     `drivers`.
     """
     drivers: tuple[str, ...] = ("psycopg",)
+    needs_namespace: bool = False
+    """Whether the tests and their servers must run in a network namespace that has only loopback."""
 
     def install(self, folder: Path) -> Path:
         """Unpack the source package into `folder`, with the requirements in its `site` folder. Return its path."""

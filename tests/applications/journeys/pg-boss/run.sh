@@ -1,6 +1,5 @@
 # Its schema, and a worker on each node.
 VERSION=12.38.1
-BLOCKED_BY='partitioned tables'
 install() {
     from_npm pg-boss@$VERSION
 }

@@ -1,4 +1,4 @@
-"""A pytest plugin that selects tests of SQLAlchemy's suite and records their outcomes."""
+"""A pytest plugin that selects the tests of a suite and records their outcomes."""
 
 import json
 import os
@@ -17,15 +17,6 @@ def pytest_addoption(parser):
     parser.addoption("--only", action="append", default=[], help="run the tests whose names have this prefix")
 
 
-@pytest.hookimpl(tryfirst=True)
-def pytest_sessionstart():
-    import sqlalchemy.dialects.postgresql.provision  # noqa: F401 - the suite loads it only for its own dialects
-    from sqlalchemy.dialects import registry
-
-    # The suite recognizes an asyncio driver by its URL.
-    registry.register("postgresql.exdbsql_async", "exdbsql.integrations.sqlalchemy.dialect", "AsyncDialect")
-
-
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config, items):
     if prefixes := tuple(config.option.only):
@@ -42,16 +33,20 @@ def pytest_runtest_makereport(item, call):
     return report
 
 
+def sqlstate_of(error):
+    return getattr(error, "sqlstate", None) or getattr(error, "pgcode", None) or ""
+
+
 def describe(error):
     """Return the outcome for an exception. The earliest database error in its chain counts as the cause."""
     cause = link = error
     while link is not None:
-        if getattr(link, "sqlstate", None):
+        if sqlstate_of(link):
             cause = link
         link = link.__cause__ or link.__context__
     return {
         "status": "failed" if isinstance(error, AssertionError) else "error",
-        "sqlstate": getattr(cause, "sqlstate", None) or "",
+        "sqlstate": sqlstate_of(cause),
         "message": f"{type(cause).__name__}: {cause}".splitlines()[0],
         "detail": "".join(traceback.format_exception(error)),
     }
