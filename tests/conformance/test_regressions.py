@@ -1,4 +1,4 @@
-"""Behaviour that Django's tests rely on, without Django. The expected values are PostgreSQL's."""
+"""Behaviour that the outside suites rely on, without them. The expected values are PostgreSQL's."""
 
 import pytest
 
@@ -39,3 +39,24 @@ def test_the_catalogs_show_a_pattern_operator_class(con):
     assert column(con, "SELECT pg_get_indexdef('i'::regclass)") == [
         "CREATE INDEX i ON public.t USING btree (name varchar_pattern_ops DESC)"
     ]
+
+
+def test_an_operator_can_use_a_comparison_function(con):
+    con.execute("CREATE OPERATOR === (LEFTARG = text, RIGHTARG = text, FUNCTION = texteq)")
+    con.execute("CREATE OPERATOR <<< (LEFTARG = int, RIGHTARG = int, FUNCTION = int4lt)")
+    assert column(con, "SELECT name === 'm' FROM t ORDER BY id") == [None, True, False]
+    assert column(con, "SELECT id FROM t WHERE id <<< 2") == [1]
+
+
+def test_a_geometric_type_is_refused_unless_a_user_defines_its_name(con):
+    with pytest.raises(exdbsql.NotSupportedError, match="the type box"):
+        con.execute("ALTER TABLE t ADD b box")
+    con.execute("CREATE TYPE box AS ENUM ('small')")
+    con.execute("ALTER TABLE t ADD b box DEFAULT 'small'")
+    assert column(con, "SELECT DISTINCT b FROM t") == ["small"]
+
+
+def test_a_comment_on_a_domain_constraint_is_refused_by_name(con):
+    con.execute("CREATE DOMAIN d int CONSTRAINT c CHECK (VALUE > 0)")
+    with pytest.raises(exdbsql.NotSupportedError, match="ON DOMAIN"):
+        con.execute("COMMENT ON CONSTRAINT c ON DOMAIN d IS 'positive'")
