@@ -14,7 +14,7 @@ from exdbsql.schema.errors import DataError, Error, OperationalError
 from exdbsql.schema.model.search_path import Names
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.client_views import ClientViews
-from exdbsql.session.system.lock_status import blocking_pids, lock_status, lock_type
+from exdbsql.session.system.lock_status import blocking_pids, lock_status, lock_type, transaction_id
 from exdbsql.session.system.node_views import NodeViews
 from exdbsql.session.system.segment_functions import SegmentFunctions
 from exdbsql.session.system.statement_views import StatementViews
@@ -90,6 +90,7 @@ class Activity:
             "usesysid": access.roles[login].id if login in access.roles else None,
             "usename": login or None,
             "application_name": other.settings.get("application_name"),
+            "backend_xid": transaction_id(other),
         }
         if not access.is_member(self._session.block.given_values.current_user, login, inherited=True):
             return public | {"query": HIDDEN}

@@ -59,6 +59,7 @@ def test_an_id_leads_to_the_locks_of_its_transaction(database, con):
     locks = f"""SELECT held.locktype, held.mode FROM pg_locks AS id JOIN pg_locks AS held USING (virtualtransaction)
         WHERE id.transactionid = '{own}' ORDER BY 1"""
     assert run(other, locks).fetchall() == [("relation", "ShareLock"), ("transactionid", "ExclusiveLock")]
+    assert value(other, f"SELECT state FROM pg_stat_activity WHERE backend_xid = '{own}'") == "idle in transaction"
     run(con, "COMMIT")
     assert run(other, locks).fetchall() == []
 
