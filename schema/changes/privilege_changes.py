@@ -16,6 +16,7 @@ from exdbsql.schema.base.stored_names import (
     split_name,
     stored_schema,
 )
+from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.policy_entries import with_policy_roles
 from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
@@ -153,6 +154,7 @@ class _Changes(RoleChanges):
             return ObjectKey(kind, name) if kind == "type" or name in self.dictionary.databases else DATABASE
         key = relation_key(self.dictionary, name)
         if key is None:
+            refuse_system_relation(name, "changing the privileges of")
             hint = did_you_mean(name, self.dictionary.relation_names())
             raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE, hint=hint)
         if key.name != name or kind not in ("table", key.kind):

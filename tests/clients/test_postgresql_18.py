@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import sys
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -105,11 +106,12 @@ def test_a_dump_with_statistics_restores_in_both_directions(program, ours, their
     program("psql", ours, stdin="INSERT INTO n VALUES (1, NULL, 1, 1, 1)", errors=[violation])
 
 
-def test_a_dump_is_a_start_up_schema(program, theirs, tmp_path):
+def test_a_dump_is_a_start_up_schema_and_a_script_for_the_shell(program, run, theirs, tmp_path):
     program("psql", theirs, stdin=f"{NOT_NULL} ANALYZE;")
     program("pg_dump", "--no-data", "--statistics", f"--file={tmp_path / 'schema.sql'}", theirs)
     table = exdbsql.load_dictionary((tmp_path / "schema.sql").read_text(encoding="utf-8")).table("n")
     assert [column.name for column in table.columns if column.not_null] == ["a", "renamed", "d", "e"]
+    run(sys.executable, "-m", "exdbsql", "shell", tmp_path / "data", "-f", tmp_path / "schema.sql")
 
 
 def test_pg_dumpall_restores_logins_in_both_directions(program, ours, theirs):
@@ -126,3 +128,13 @@ def test_pg_dumpall_restores_logins_in_both_directions(program, ours, theirs):
         existing = 'role "exdb" already exists', 'database "exdb" already exists'
         program("psql", other, stdin=program("pg_dumpall", f"--dbname={theirs}"), errors=existing)
         assert program("psql", "-At", f"{other} {login} require_auth=scram-sha-256", stdin=query) == "7\n9MB\n"
+
+
+def test_each_node_reports_its_position_and_the_replicated_rows(program, urls, ports):
+    program("psql", urls[0], stdin="CREATE TABLE counted (n int); INSERT INTO counted VALUES (1), (2)")
+    query = """
+        SELECT system_identifier IS NOT NULL, pg_current_wal_lsn() > '0/0', inet_server_port(),
+            (pg_last_wal_replay_lsn() IS NOT NULL) = pg_is_in_recovery(), current_setting('config_file') ~ 'toml$',
+            pg_stat_get_tuples_inserted('counted'::regclass) FROM pg_control_system()"""
+    assert [program("psql", "-At", url, stdin=query) for url in urls] == [f"t|t|{port}|t|t|2\n" for port in ports]
+    program("psql", urls[0], stdin="DROP TABLE counted")

@@ -38,7 +38,7 @@ _FORMS: Final = {
     "CREATE RECURSIVE VIEW": r"create (or replace )?(\w+ ){0,2}recursive view ",
     "an operator outside pg_catalog": r".*\boperator \( (?!pg_catalog )\S+ \. [^\w']",
     "this form of NOT NULL": r"(create (\w+ ){0,2}|alter )table .*(not null no inherit"
-    r"|(\(|,|\badd) (constraint \S+ )?not null (?!(is|and|or|in|between)\b)[\w'])",
+    r"|(\(|,|\badd) (constraint \S+ )?not null (?!(is|not)null )[\w']+($| [,)]| no inherit| not valid))",
     "ALTER EXTENSION": r"alter extension ",
     "this form of CREATE EXTENSION": r"create extension (?!(if not exists plpgsql( with schema pg_catalog)?"
     r"|if not exists pg_stat_statements( with schema public)?|pg_stat_statements)$)",

@@ -114,6 +114,7 @@ def test_refusals(ours):
     for statement in (
         *("SET log_statement = 'all'", "SET exit_on_error = on", "SELECT pg_switch_wal()", "COPY pg_am FROM STDIN"),
         *("COMMENT ON TABLE pg_class IS 'x'", "COMMENT ON COLUMN pg_class.oid IS 'x'"),
+        "GRANT SELECT ON pg_authid TO PUBLIC",
     ):
         assert outcome(ours, statement) == "0A000", statement
 
@@ -128,3 +129,10 @@ def test_a_restricted_role(ours):
     assert outcome(ours, "SELECT name FROM pg_settings WHERE name IN ('data_directory', 'ssl')") == [("ssl",)]
     with ours.cursor().copy("COPY pg_am (amname) TO STDOUT") as copy:
         assert ("btree",) in list(copy.rows())
+
+
+def test_not_null_as_a_table_constraint(ours):
+    ours.execute("CREATE TABLE n (CONSTRAINT x NOT NULL a, a int, b int); ALTER TABLE n ADD NOT NULL b")
+    for values in ("NULL, 1", "1, NULL"):
+        assert outcome(ours, f"INSERT INTO n VALUES ({values})") == "23502"
+    assert outcome(ours, "CREATE TABLE m (a int, NOT NULL b)") == "42703"
