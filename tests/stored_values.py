@@ -68,6 +68,7 @@ _INPUTS = {
     **dict.fromkeys(("bit", "varbit"), st.text("01", max_size=9)),
     "hstore": st.dictionaries(_TEXT, st.none() | _TEXT, max_size=2),
     "ltree": _joined(_words("a ab a-b B é"), "."),
+    "jsonpath": _words("$ $.a[*] $?(@>1)"),
     "lquery": _joined(_words("* a*|b !a{1,2}"), ".", 1),
     "ltxtquery": _joined(_words("a !b@ (a|b)"), "&", 1),
     "xid8": st.integers(0, 2**64 - 1),

@@ -19,6 +19,7 @@ SAMPLES = {
     "citext": ["Straße", "", 'A "b",\t\\N\n'],
     "hstore": ['a=>1, "b c"=>NULL', "", r'"é\"\\"=>"x,y", n=>"NULL"'],
     "ltree": ["Top.a_b.é", ""],
+    "jsonpath": ['strict $."a"[*]?(@ > 1)'],
     "lquery": ["a.*{1,}.!b@|c*"],
     "ltxtquery": ["a & !(b%|c)"],
     **{name: ["3:3:", "3:9:4,7"] for name in ("pg_snapshot", "txid_snapshot")},

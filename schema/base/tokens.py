@@ -78,7 +78,7 @@ _LEXICON = re.compile(
     | (?P<open> (?:[eEbBxXnN]|[uU]&)?['"] )
     | (?P<comment> /\* )
     | (?P<dollar> \$(?:{_LETTER}(?>{_LETTER}|[0-9])*+)?\$ )
-    | (?P<parameter> \$[0-9]+ | \? | (?<!:):[^\W\d]\w* )
+    | (?P<parameter> \$[0-9]+ | \? | (?<![:']):(?![eEbBxXnN]'|[uU]&['\"])[^\W\d]\w* )
     | (?P<operator> (?:[+*<>=~!@\#%^&|`]|-(?!-)|/(?!\*)){{2,63}} )
     | (?P<symbol> ::|:=|\.\.|. )
     )""",

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Final
 
 from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS, RESERVED_WORDS
-from exdbsql.schema.syntax import nodes, operands, operators, queries
+from exdbsql.schema.syntax import nodes, operands, operators, queries, sql_json
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import STRING, Reader
 
@@ -22,7 +22,10 @@ def read_call(reader: Reader, start: int, parts: list[str]) -> nodes.Call:
     if reader.accept("*"):
         call.is_star = True
     elif reader.key != ")":
-        _arguments(reader, call)
+        if schema is None and call.name in sql_json.NAMES:
+            sql_json.read_arguments(reader, call)
+        else:
+            read_arguments(reader, call, read_argument)
     reader.expect(")")
     if reader.accept("within", "group"):
         if call.order:
@@ -40,11 +43,12 @@ def read_call(reader: Reader, start: int, parts: list[str]) -> nodes.Call:
     return call
 
 
-def _arguments(reader: Reader, call: nodes.Call) -> None:
+def read_arguments(reader: Reader, call: nodes.Call, read: Callable[[Reader], Expression]) -> None:
+    """Read the arguments, each with `read`, and their DISTINCT and ORDER BY."""
     call.is_distinct = reader.accept_one_of("distinct", "all") == "distinct"
     while True:
         call.is_variadic = reader.accept("variadic")
-        call.args.append(_argument(reader))
+        call.args.append(read(reader))
         if call.is_variadic or not reader.accept(","):
             break
     if reader.accept("order"):
@@ -52,7 +56,8 @@ def _arguments(reader: Reader, call: nodes.Call) -> None:
         call.order = reader.list_of(read_sort_key)
 
 
-def _argument(reader: Reader) -> Expression:
+def read_argument(reader: Reader) -> Expression:
+    """Read an argument, which may have a name."""
     start = reader.start
     if reader.peek() in ("=>", ":=") and (reader.is_name() or reader.key in FUNCTION_NAME_WORDS):
         name = reader.label()
@@ -84,11 +89,11 @@ def _form(reader: Reader, start: int, name: str, args: list[Expression]) -> node
 
 
 def _rest(reader: Reader) -> list[Expression]:
-    return reader.list_of(_argument) if reader.accept(",") else []
+    return reader.list_of(read_argument) if reader.accept(",") else []
 
 
 def _listed(reader: Reader, start: int, word: str) -> Expression:
-    args = [_argument(reader), *_rest(reader)]
+    args = [read_argument(reader), *_rest(reader)]
     if word == "nullif" and len(args) != 2:
         raise reader.error("NULLIF takes two arguments")
     return _form(reader, start, word, args)
@@ -121,7 +126,7 @@ def _position(reader: Reader, start: int, word: str) -> Expression:
 
 
 def _substring(reader: Reader, start: int, word: str) -> Expression:
-    args = [_argument(reader)]
+    args = [read_argument(reader)]
     if reader.accept("similar"):
         args.append(operators.read_expression(reader))
         reader.expect("escape")
@@ -136,7 +141,7 @@ def _substring(reader: Reader, start: int, word: str) -> Expression:
 
 
 def _overlay(reader: Reader, start: int, word: str) -> Expression:
-    args = [_argument(reader)]
+    args = [read_argument(reader)]
     if not reader.accept("placing"):
         return _form(reader, start, word, args + _rest(reader))
     args.append(operators.read_expression(reader))
@@ -157,7 +162,7 @@ def _normalize(reader: Reader, start: int, word: str) -> Expression:
     args = [operators.read_expression(reader)]
     if reader.accept(","):
         is_form = reader.key in operators.NORMAL_FORMS
-        args.append(nodes.String(reader.start, reader.take().value.upper()) if is_form else _argument(reader))
+        args.append(nodes.String(reader.start, reader.take().value.upper()) if is_form else read_argument(reader))
     return _form(reader, start, word, args)
 
 

@@ -436,6 +436,7 @@ class Call(Expression):
         is_star: the argument is ``*``, and `args` is empty.
         is_variadic: VARIADIC stands before the last argument.
         order: the ORDER BY among the arguments, or with `is_within_group` that of WITHIN GROUP.
+        json: the clauses of an SQL/JSON function, unless it is written like an ordinary call.
     """
 
     name: str
@@ -450,6 +451,7 @@ class Call(Expression):
     filter: Expression | None = None
     over: Window | None = None
     database: str | None = None
+    json: JsonClauses | None = None
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -458,6 +460,67 @@ class GroupingSet(Expression):
 
     kind: Literal["rollup", "cube", "sets"]
     items: list[Expression]
+
+
+# SQL/JSON
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class JsonFormatted(Expression):
+    """``operand FORMAT JSON``. `encoding` is empty unless the text states it."""
+
+    operand: Expression
+    encoding: str
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class JsonMember(Expression):
+    """``key : value`` or ``key VALUE value``."""
+
+    key: Expression
+    value: Expression
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class JsonBehavior(Node):
+    """The keywords before ON EMPTY or ON ERROR. Only ``default`` has a `value`."""
+
+    kind: str
+    value: Expression | None
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class JsonClauses(Node):
+    """What follows the arguments of an SQL/JSON function, or the name of a column of JSON_TABLE.
+
+    Attributes:
+        encoding: as in `JsonFormatted` if the result has FORMAT JSON.
+        wrapper: ``with``, ``conditional`` or ``without``. `quotes` and `on_null` hold their first keyword too.
+        is_query: the only argument is the query of ``JSON_ARRAY(query)``.
+    """
+
+    passing: Sequence[NamedArgument] = ()
+    returning: TypeName | None = None
+    encoding: str | None = None
+    wrapper: str | None = None
+    quotes: str | None = None
+    on_empty: JsonBehavior | None = None
+    on_error: JsonBehavior | None = None
+    on_null: str | None = None
+    unique_keys: bool = False
+    is_query: bool = False
+    path_name: str | None = None
+    columns: Sequence[JsonColumn] = ()
+
+
+@dataclass(slots=True, eq=False, repr=False)
+class JsonColumn(Node):
+    """An item of COLUMNS in JSON_TABLE. NESTED has an empty `name`."""
+
+    kind: Literal["value", "exists", "ordinality", "nested"]
+    name: str
+    path: String | None
+    clauses: JsonClauses
 
 
 # FROM

@@ -5,7 +5,7 @@ from typing import Final
 
 from exdbsql.schema.base.escapes import decode_escapes, decode_unicode_escapes
 from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS, NOT_A_NAME
-from exdbsql.schema.base.tokens import Token, TokenKind, scan, string_parts
+from exdbsql.schema.base.tokens import string_parts
 from exdbsql.schema.syntax import calls, nodes, operators, queries, type_names
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.reader import NUMBER, PARAMETER, STRING, Reader, syntax_error
@@ -198,13 +198,7 @@ def read_index(reader: Reader) -> nodes.Index:
     start = reader.take().start
     is_name = reader.key == PARAMETER and reader.tokens[reader.at].value[0] == ":"
     lower = None if reader.key == ":" or is_name else operators.read_expression(reader)
-    token = reader.tokens[reader.at]
-    if reader.key == PARAMETER and token.value[0] == ":":
-        word = next(scan(reader.text[: token.end], token.start + 1))
-        reader.tokens[reader.at] = Token(TokenKind.WORD, word.value, word.start, word.end)
-        reader.keys[reader.at] = word.value
-        reader.move_to(reader.at)
-    elif not reader.accept(":"):
+    if not reader.accept_colon():
         reader.expect("]")
         return nodes.Index(start, None, lower, False)
     upper = None if reader.key == "]" else operators.read_expression(reader)

@@ -7,7 +7,7 @@ from typing import Final, Literal, TypeVar
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import NOT_A_NAME
-from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.syntax.misspellings import keyword_hint
 
@@ -113,6 +113,16 @@ class Reader:
     def accept_one_of(self, *keys: str) -> str | None:
         """Consume and return the next key if it is one of these."""
         return self.take().value if self.key in keys else None
+
+    def accept_colon(self) -> bool:
+        """Consume a colon, even if the lexer has taken it and the next word for a placeholder."""
+        token = self.tokens[self.at]
+        if self.key != PARAMETER or token.value[0] != ":":
+            return self.accept(":")
+        word = next(scan(self.text[: token.end], token.start + 1))
+        self.tokens[self.at], self.keys[self.at] = word, word.value
+        self.move_to(self.at)
+        return True
 
     def expect(self, *keys: str) -> None:
         """Consume these keys, or raise a syntax error."""

@@ -66,6 +66,8 @@ class _Writer:
     def _call(self, node: nodes.Call) -> str:
         if node.is_star or node.is_distinct or node.order or node.filter or node.over:
             raise self._refused("an aggregate or window function")
+        if node.json is not None:
+            raise self._refused(f"the clauses of {node.name.upper()}")
         args = [self.write(arg) for arg in node.args]
         if node.is_variadic:
             args[-1] = f"VARIADIC {args[-1]}"

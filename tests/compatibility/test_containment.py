@@ -96,7 +96,7 @@ def test_the_optional_fields_that_level_1_lacks():
         *methods,
         *exclusions,
         *others,
-        *("Call.database", "TableRef.sample"),
+        *("Call.database", "Call.json", "TableRef.sample"),
         *(f"{name}.{field}" for name in ("View", "SetViewOptions") for field in ("check_option", "defaults")),
         "IndexColumn.ignores_padding",
         *("Collate.schema", "Column.key_rule", "IndexColumn.collation", "IndexColumn.key_rule"),

@@ -241,8 +241,9 @@ def _array_of_common_type(_: AnyFunction, binder: ExpressionBinder, node: syntax
 
 @LEVEL_1.replaces(catalog_functions.alias_cast)
 def _alias_cast(current: AnyFunction, binder: ExpressionBinder, node: syntax.Cast) -> Any:
-    """Level 1 takes "char", regproc and regprocedure for text."""
-    is_text = catalog_functions.system_type_name(node.type).partition("[")[0] in ('"char"', "regproc", "regprocedure")
+    """Level 1 takes "char", jsonpath, regproc and regprocedure for text."""
+    name = catalog_functions.system_type_name(node.type)
+    is_text = name == "jsonpath" or name.partition("[")[0] in ('"char"', "regproc", "regprocedure")
     if not is_text:
         return current(binder, node)
     target = array_of(TEXT) if node.type.is_array else TEXT

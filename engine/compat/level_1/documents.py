@@ -8,9 +8,9 @@ from typing import Any, Final
 from exdbsql.engine.compat.level import LEVEL_1, AnyFunction
 from exdbsql.engine.query.library import json_paths, json_texts, json_values, jsonb_changing, jsonpath
 from exdbsql.engine.query.library.json_values import RawJson
-from exdbsql.engine.query.library.jsonpath_syntax import Node
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.types.jsonpath_syntax import Node
 from exdbsql.schema.values import jsonb
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.json_text import write
@@ -18,7 +18,7 @@ from exdbsql.schema.values.jsonb import Jsonb
 
 _STRING: Final = re.compile(r'"(?:[^"\\]|\\.)*"', re.DOTALL)
 _JSON_STRING: Final = re.compile(r'"(?:[^"\\]|\\["\\/bfnrt]|\\u(?!\{))*"')
-_UNKNOWN_IN_PATHS: Final = re.compile(r"\.\s*(datetime|keyvalue)\s*\(|!\s*exists\b")
+_UNKNOWN_IN_PATHS: Final = re.compile(r"\.\s*(?!(abs|size|type|floor|ceiling|double)\b)\w+\s*\(|\$[0-9]|!\s*exists\b")
 
 
 @LEVEL_1.replaces(json_paths.steps, json_paths.require_one_dimension, json_texts.checked_string)
@@ -89,5 +89,5 @@ class _PathRun(jsonpath.PathRun):
 def _start_run(current: AnyFunction, document: Jsonb, path: str, *options: Any) -> tuple[jsonpath.PathRun, Node]:
     run, root = current(document, path, *options)
     if _UNKNOWN_IN_PATHS.search(_STRING.sub('""', path)) or not all(map(_JSON_STRING.fullmatch, _STRING.findall(path))):
-        LEVEL_1.refuse("jsonpath with .datetime(), .keyvalue(), !exists or an escape that JSON lacks")
+        LEVEL_1.refuse("jsonpath with a later method, !exists or an escape that JSON lacks")
     return _PathRun(run.root, run.variables, run.strict, run.uses_zone), root

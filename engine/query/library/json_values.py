@@ -170,10 +170,11 @@ def _members(values: Sequence[Any]) -> Iterator[tuple[str, Any]]:
             hint="the arguments must be alternating keys and values",
         )
     for i in range(0, len(values), 2):
-        yield _key(values[i]), values[i + 1]
+        yield object_key(values[i]), values[i + 1]
 
 
-def _key(value: Any) -> str:
+def object_key(value: Any) -> str:
+    """The text of a value as the key of an object."""
     if value is None:
         raise DataError("the key of a JSON object must not be null", sqlstate=_INVALID)
     if isinstance(value, (Array, Jsonb, RawJson, Record)):
@@ -278,4 +279,4 @@ def member_node(pair: tuple[Any, Any]) -> tuple[str, Any]:
 def _field(key: Any) -> str:
     if key is None:
         raise DataError("field name must not be null", sqlstate=_INVALID)
-    return _key(key)
+    return object_key(key)

@@ -193,10 +193,10 @@ def jsonb_to_record(document: Jsonb, names: Sequence[str], parsers: Sequence[Any
 def _record(node: Any, names: Sequence[str], parsers: Sequence[Any]) -> tuple[Any, ...]:
     if not isinstance(node, dict):
         raise DataError("argument must be an array of objects, or an object", sqlstate=_INVALID)
-    return tuple(_typed(node.get(name), parser) for name, parser in zip(names, parsers, strict=True))
+    return tuple(typed_node(node.get(name), parser) for name, parser in zip(names, parsers, strict=True))
 
 
-def _typed(node: Any, t: Any) -> Any:
+def typed_node(node: Any, t: Any) -> Any:
     """A node as a value of a type, as jsonb_to_record converts it."""
     if node is None:
         return None
@@ -204,7 +204,7 @@ def _typed(node: Any, t: Any) -> Any:
         return Jsonb.of_root(node) if t.name == "jsonb" else write(node)
     if t.is_array and isinstance(node, list):
         return t.coerce(
-            [_typed(n, t if isinstance(n, list) and not t.element.is_json else t.element) for n in yielding(node)]
+            [typed_node(n, t if isinstance(n, list) and not t.element.is_json else t.element) for n in yielding(node)]
         )
     if t.is_composite and isinstance(node, dict):
         return t.shape(*_record(node, t.shape.names, t.shape.types))

@@ -7,31 +7,28 @@ unknown (None). An error inside a predicate makes it unknown.
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Callable, Iterator
 from datetime import date, time
-from decimal import ROUND_CEILING, ROUND_FLOOR, Decimal, localcontext
+from decimal import Decimal, localcontext
 from typing import Any, Final
 
 from exdbsql.engine.query.library import jsonpath_datetimes as moments
-from exdbsql.engine.query.library.jsonpath_syntax import Node, is_predicate, parse_path
+from exdbsql.engine.query.library.jsonpath_methods import apply_method, is_number
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_divide, numeric_modulo
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled, regular_expression
 from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
-from exdbsql.schema.values.json_text import whole_number
+from exdbsql.schema.types.jsonpath_syntax import Node, is_predicate, parse_path
 from exdbsql.schema.values.jsonb import Jsonb, kind
-from exdbsql.schema.values.numbers import format_numeric
 
 _MEMBER_NOT_FOUND: Final = "2203A"
 _NUMBER_NOT_FOUND: Final = "2203B"
 _OBJECT_NOT_FOUND: Final = "2203C"
 _ARRAY_NOT_FOUND: Final = "22039"
 _SINGLETON_REQUIRED: Final = "22038"
-_NON_NUMERIC: Final = "22036"
 _BAD_SUBSCRIPT: Final = "22033"
 
 
@@ -142,7 +139,7 @@ class PathRun:
 
     def _index(self, node: Node, current: Any) -> int:
         found = list(self.items(node, current))
-        if len(found) != 1 or not _is_number(found[0]):
+        if len(found) != 1 or not is_number(found[0]):
             raise _error("jsonpath array subscript is not a single numeric value", _BAD_SUBSCRIPT)
         if not -(2**31) <= found[0] < 2**31:
             raise _error("jsonpath array subscript is out of integer range", _BAD_SUBSCRIPT)
@@ -165,8 +162,10 @@ class PathRun:
     # methods and arithmetic
 
     def _method(self, node: Node, current: Any) -> Iterator[Any]:
-        _, inner, name = node
-        if name == "type":
+        _, inner, name, args = node
+        if name == "keyvalue":
+            yield from self._keyvalue(node, current)
+        elif name == "type":
             for item in self.items(inner, current):
                 yield moments.type_name(item) if isinstance(item, (date, time)) else kind(Jsonb.of_root(item))
         elif name == "size":
@@ -176,7 +175,7 @@ class PathRun:
                 yield len(item) if isinstance(item, list) else 1
         else:
             for item in yielding(self._unwrapped(inner, current)):
-                yield _double(item) if name == "double" else _rounded(item, name)
+                yield apply_method(name, args, item, self.uses_zone)
 
     def _keyvalue(self, node: Node, current: Any) -> Iterator[Any]:
         for item in self._unwrapped(node[1], current):
@@ -185,12 +184,9 @@ class PathRun:
             number, _ = self.object_ids.setdefault(id(item), (len(self.object_ids), item))
             yield from ({"id": number, "key": key, "value": value} for key, value in item.items())
 
-    def _datetime(self, node: Node, current: Any) -> Iterator[Any]:
-        return (moments.read_moment(item, node[2]) for item in self._unwrapped(node[1], current))
-
     def _sign(self, node: Node, current: Any) -> Iterator[Any]:
         for item in yielding(self._unwrapped(node[2], current)):
-            if not _is_number(item):
+            if not is_number(item):
                 raise _error(f"operand of unary jsonpath operator {node[1]} is not a numeric value", _NUMBER_NOT_FOUND)
             yield negated(item) if node[1] == "-" else item
 
@@ -202,7 +198,7 @@ class PathRun:
 
     def _operand(self, side: str, op: str, node: Node, current: Any) -> Any:
         found = list(self._unwrapped(node, current))
-        if len(found) != 1 or not _is_number(found[0]):
+        if len(found) != 1 or not is_number(found[0]):
             raise _error(f"{side} operand of jsonpath operator {op} is not a single numeric value", _SINGLETON_REQUIRED)
         return found[0]
 
@@ -229,14 +225,14 @@ class PathRun:
         if self.strict:
             return bool(list(self.items(node, current)))
         if node[0] == "sign":
-            return any(map(_is_number, self._unwrapped(node[2], current)))
+            return any(map(is_number, self._unwrapped(node[2], current)))
         return any(True for _ in self.items(node, current))
 
     def _exists(self, node: Node, current: Any) -> bool | None:
         try:
             return self.has_item(node, current)
         except Error as error:
-            if not _is_of_the_document(error):
+            if not is_of_the_document(error):
                 raise
             return None
 
@@ -249,7 +245,7 @@ class PathRun:
             other = {"compare": 3, "starts": 2}.get(name)
             right = [None] if other is None else list(self._unwrapped(node[other], current))
         except Error as error:
-            if not _is_of_the_document(error):
+            if not is_of_the_document(error):
                 raise
             return None
         test: Callable[[Any, Any], bool | None]
@@ -283,13 +279,9 @@ _EVALUATORS: Final[dict[str, Callable[[PathRun, Node, Any], Iterator[Any]]]] = {
     name: getattr(PathRun, f"_{name}")
     for name in (
         *("value", "variable", "root", "current", "last", "member", "members", "elements", "subscripts"),
-        *("everything", "filter", "method", "sign", "arithmetic", "keyvalue", "datetime"),
+        *("everything", "filter", "method", "sign", "arithmetic"),
     )
 }
-
-
-def _is_number(item: Any) -> bool:
-    return isinstance(item, (int, Decimal)) and not isinstance(item, bool)
 
 
 def _descend(item: Any, level: int, low: int, high: int) -> Iterator[Any]:
@@ -300,33 +292,6 @@ def _descend(item: Any, level: int, low: int, high: int) -> Iterator[Any]:
     if below and (high == -1 or level < high):
         for part in yielding(below):
             yield from _descend(part, level + 1, low, high)
-
-
-def _double(item: Any) -> Any:
-    if isinstance(item, str):
-        try:
-            number = float(item.encode("ascii"))
-        except ValueError:
-            number = math.nan
-        if not math.isfinite(number):
-            raise _error(
-                f'argument "{item}" of jsonpath item method .double() is invalid for type double precision',
-                _NON_NUMERIC,
-            )
-    elif _is_number(item):
-        number = float(Decimal(item))
-    else:
-        raise _error("jsonpath item method .double() can only be applied to a string or numeric value", _NON_NUMERIC)
-    return Jsonb(number).root
-
-
-def _rounded(item: Any, name: str) -> Any:
-    if not _is_number(item):
-        raise _error(f"jsonpath item method .{name}() can only be applied to a numeric value", _NON_NUMERIC)
-    if name == "abs":
-        return negated(item) if item < 0 else item
-    rounding = ROUND_FLOOR if name == "floor" else ROUND_CEILING
-    return item if isinstance(item, int) else whole_number(format_numeric(item.to_integral_value(rounding)))
 
 
 def _calculated(op: str, a: Any, b: Any) -> Any:
@@ -391,7 +356,7 @@ def _matcher(pattern: str, flags: str) -> Expression:
 # the functions
 
 
-def _is_of_the_document(error: Error) -> bool:
+def is_of_the_document(error: Error) -> bool:
     """Whether an error comes from what a document holds, which predicates and `silent` suppress."""
     return (error.sqlstate or "").startswith("22")
 
@@ -413,7 +378,7 @@ def _evaluated(document: Jsonb, path: str, variables: Jsonb | None, silent: bool
     try:
         found.extend(run.items(node, run.root))  # what came before an error stays
     except Error as error:
-        if not silent or not _is_of_the_document(error):
+        if not silent or not is_of_the_document(error):
             raise
     return [moments.as_string(item) if isinstance(item, (date, time)) else item for item in found]
 
@@ -426,7 +391,7 @@ def jsonb_path_exists(
     try:
         return run.has_item(node, run.root)
     except Error as error:
-        if not silent or not _is_of_the_document(error):
+        if not silent or not is_of_the_document(error):
             raise
         return None
 

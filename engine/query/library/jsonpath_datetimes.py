@@ -7,6 +7,7 @@ from typing import Final, TypeAlias
 from exdbsql.engine.query.library.datetime_reading import read_exactly
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.types.datetime_types import format_time
+from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.infinity import midnight
 from exdbsql.schema.values.session_zone import in_session_zone, offset_text, with_zone
 
@@ -22,7 +23,7 @@ _ISO: Final = re.compile(
 _ISO_FIELDS: Final = {"date": "YYYY-MM-DD", "time": "HH24:MI:SS", "fraction": ".US", "zone": "TZH", "minutes": ":TZM"}
 
 
-def read_moment(item: object, template: str | None) -> Moment:
+def read_moment(item: object, template: str | None = None) -> Moment:
     """Apply ``.datetime()`` to an item. Without a template, the item must have an ISO 8601 form."""
     if not isinstance(item, str):
         raise DataError("jsonpath item method .datetime() can only be applied to a string", sqlstate=_INVALID_ARGUMENT)
@@ -31,6 +32,7 @@ def read_moment(item: object, template: str | None) -> Moment:
     problem = DataError(
         f'datetime format is not recognized: "{item}"', sqlstate=_INVALID_ARGUMENT, hint="Give .datetime() a template."
     )
+    item = re.sub(r"(?<=\d) ?(Z|UTC|GMT)$", "+00", item, flags=re.IGNORECASE)
     found = _ISO.fullmatch(item)
     if not item or found is None or bool(found["between"]) != bool(found["date"] and found["time"]):
         raise problem
@@ -39,6 +41,47 @@ def read_moment(item: object, template: str | None) -> Moment:
         return read_exactly(item, "".join(fields))
     except DataError:
         raise problem from None
+
+
+def read_as(method: str, text: object, precision: int = 6, *, uses_zone: bool) -> Moment:
+    """Apply ``.date()``, ``.time()``, ``.timestamp()`` or one of their ``_tz`` forms."""
+    item = read_moment(text)
+    wants_time, wants_zone = method in ("time", "time_tz"), method.endswith("_tz")
+    has_zone, is_timestamp = getattr(item, "tzinfo", None) is not None, isinstance(item, datetime)
+    if (method == "time_tz" and not has_zone) if is_timestamp else wants_time != isinstance(item, time):
+        raise DataError(f'{method} format is not recognized: "{text}"', sqlstate=_INVALID_ARGUMENT)
+    if has_zone != wants_zone and not uses_zone:
+        message = f"cannot convert {type_name(item)} to {method} without the session's time zone"
+        raise NotSupportedError(message, hint="Use the function whose name ends in _tz.")
+    if isinstance(item, time):
+        moment = datetime.combine(in_session_zone(datetime.now(UTC)).date(), item)
+    else:
+        moment = item if isinstance(item, datetime) else midnight(item)
+        moment = in_session_zone(moment) if has_zone and method != "timestamp_tz" else moment
+    if wants_zone and not has_zone:
+        moment = in_session_zone(with_zone(moment))
+    moment = moment.replace(tzinfo=timezone(moment.utcoffset() or timedelta()) if wants_zone else None)
+    rounded = _rounded(moment, precision, half_down=not wants_time and moment.year < 2000)
+    if wants_time and rounded.date() != moment.date():
+        raise NotSupportedError("the time 24:00:00 is not supported in jsonpath")
+    return rounded.timetz() if wants_time else rounded.date() if method == "date" else rounded
+
+
+def _rounded(moment: datetime, precision: int, *, half_down: bool) -> datetime:
+    """PostgreSQL rounds a half away from the year 2000."""
+    unit = 10 ** max(6 - precision, 0)
+    microseconds = (moment.microsecond + (unit - half_down) // 2) // unit * unit
+    try:
+        return moment.replace(microsecond=0) + timedelta(microseconds=microseconds)
+    except OverflowError:
+        raise DataError("timestamp out of range", sqlstate=_INVALID_ARGUMENT) from None
+
+
+def as_sql_text(item: Moment) -> str:
+    """The output of the item's SQL type."""
+    if isinstance(item, time) and item.tzinfo:
+        return format_time(item.replace(tzinfo=None)) + offset_text(item.utcoffset())
+    return value_to_text(item)
 
 
 def type_name(item: Moment) -> str:

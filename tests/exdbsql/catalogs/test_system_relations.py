@@ -7,8 +7,8 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.query.catalog.row_functions import row_function
+from exdbsql.replication.level_3_forms import level_3_forms
 from exdbsql.schema.catalogs.declarations import system_relations
-from exdbsql.schema.model.level_3_forms import level_3_forms
 from tests.executed_lines import lines_of
 from tests.sql_scripts import run_script
 from waiting import eventually
@@ -79,6 +79,9 @@ def test_the_types_of_the_catalogs_need_level_3(ours, database):
     for definition in (
         "TABLE lists AS SELECT relacl FROM pg_class",
         "TABLE positions (at pg_lsn)",
+        "TABLE paths (p jsonpath)",
+        "VIEW built AS SELECT json_array(1)",
+        "TABLE documents (d jsonb CHECK (json_exists(d, '$' TRUE ON ERROR)))",
         "FUNCTION f(pg_lsn) RETURNS int RETURN 1",
         "FUNCTION g(pg_class) RETURNS int RETURN 1",
     ):

@@ -28,6 +28,7 @@ from exdbsql.schema.base.manifests import install_hint, listing
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.sql_json import is_sql_json
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.type_names import names_folder_type, unreserved_folder
 
@@ -58,6 +59,10 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
             node = replace(node, name=bare_name(node.name))
     if match is None and (field := records.field_by_call(binder, node, is_built_in=_is_built_in(context, node))):
         return field
+    if match is None and is_sql_json(node) and not _is_registered_by_user(context, node):
+        from exdbsql.engine.query.binder.sql_json import forms  # Few statements need it.
+
+        return forms.bind(binder, node)
     if match is None and _is_cast(context, node):
         cast = binder.bind(_as_cast(node))
         if isinstance(node.args[0], syntax.Row) or whole_rows.source_of(binder, node.args[0]) is not None:
@@ -88,12 +93,23 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     return binder.call(node, node.name, [records.argument(binder, a, node.name) for a in node.args])
 
 
+def json_formatted(binder: ExpressionBinder, node: syntax.JsonFormatted) -> Expr:
+    """``value FORMAT JSON``."""
+    from exdbsql.engine.query.binder.sql_json import formats  # Few statements need it.
+
+    return formats.document(binder, node)
+
+
+def _is_registered_by_user(context: StatementContext, node: syntax.Call) -> bool:
+    return _is_user_defined(context, node) or (node.name in context.aggregates and not node.is_sql_form)
+
+
 def _is_built_in(context: StatementContext, node: syntax.Call) -> bool:
     """Whether a call may mean something other than a routine of the dictionary."""
     if node.schema not in (None, *SYSTEM_SCHEMAS):
         return _is_cast(context, node) or _is_in_extension(context, node)
     name = bare_name(node.name)
-    is_registered = name in context.functions or name in context.aggregates
+    is_registered = name in context.functions or name in context.aggregates or is_sql_json(node)
     return is_registered or is_built_in_function(name) or _is_cast(context, node) or _is_in_extension(context, node)
 
 

@@ -97,7 +97,8 @@ class FunctionsInFrom:
         expr = binder.bind(node)
         name, routine = column_name(node, expr), self.context.called.get(node)
         if sets.calls:
-            function = _Function(name, sets.calls[0], sets.columns, len(sets.columns) == 1)
+            is_table = isinstance(node, syntax.Call) and node.json is not None
+            function = _Function(name, sets.calls[0], sets.columns, len(sets.columns) == 1 and not is_table)
         else:
             expr = operators.resolved(self.context, node, expr, TEXT) if expr.type is None else expr
             call = Call(expr.type, False, name, "[({0},)]", (expr,), strict=False)

@@ -26,6 +26,7 @@ from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.sql_json import is_sql_json
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.domain_types import base_and_domain
@@ -415,7 +416,7 @@ class _Printer:
 
     def _call(self, node: syntax.Call) -> _Printed:
         name, args = node.name, node.args
-        if node.is_variadic or standard_call(node) is not node:
+        if node.is_variadic or is_sql_json(node) or standard_call(node) is not node:
             raise _unprintable()
         if name in _CONDITIONALS:
             return _Printed(f"{name.upper()}({self._list(args, [self._common_type(args)] * len(args))})")

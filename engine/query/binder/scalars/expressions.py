@@ -435,6 +435,7 @@ _MISPLACED: Final[dict[type[syntax.Expression], str]] = {
     syntax.Star: '"*"',
     syntax.GroupingSet: "a grouping set",
     syntax.NamedArgument: "a named argument",
+    syntax.JsonMember: "key : value",
 }
 _B: Final = ExpressionBinder
 Methods = dict[type[syntax.Expression], Callable[[ExpressionBinder, Any], Expr]]
@@ -474,6 +475,7 @@ _METHODS: Final[Methods] = {
     syntax.Subscript: structures.subscript,
     syntax.Field: calls.field,
     syntax.Call: calls.bind,
+    syntax.JsonFormatted: calls.json_formatted,
 }
 
 

@@ -19,8 +19,9 @@ from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK, as_table
 from exdbsql.schema.model.table import Check, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.composite_types import Composite
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.nested_types import has_field_domains, user_types
-from exdbsql.schema.types.sql_types import BOOLEAN
+from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.record import Record
 
@@ -32,20 +33,28 @@ _Tests = Mapping[str, Callable[..., object]]
 
 def checked(dictionary: Dictionary, value: Expr) -> Expr:
     """`value` as an expression that fails if the domain of a field does not allow it."""
-    if not has_field_domains(value.known_type):
+    test, uses_session = value_test(dictionary, value.known_type)
+    if test is None:
         return value
-    composites = (one for one in user_types(value.known_type) if isinstance(one, Composite))
-    domains = {member.domain for one in composites for member in one.members if member.domain}
+    template = "check_fields({0}, txn)" if uses_session else "check_fields({0})"
+    return Call(value.type, value.nullable, "domain", template, (value,), names=(("check_fields", test),))
+
+
+def value_test(
+    dictionary: Dictionary, kind: SqlType, domain: Domain | None = None
+) -> tuple[Callable[..., Any] | None, bool]:
+    """A function that tests a value against `domain` and those of its fields, and whether it needs the transaction."""
+    if domain is None and not has_field_domains(kind):
+        return None, False
+    composites = (one for one in user_types(kind) if isinstance(one, Composite))
+    domains = set(filter(None, [domain, *(member.domain for one in composites for member in one.members)]))
     tests = {one.name: compiler().accepted_function(as_table(one), Definitions(dictionary, {})) for one in domains}
     uses_session = any(
         compiler().check_is_volatile(dictionary, table, check)
         for table in map(as_table, domains)
         for check in table.checks
     )
-    template = "check_fields({0}, txn)" if uses_session else "check_fields({0})"
-    return Call(
-        value.type, value.nullable, "domain", template, (value,), names=(("check_fields", partial(_check, tests)),)
-    )
+    return partial(_check, tests) if domain is None else partial(_test, tests, domain.name), uses_session
 
 
 def _check(tests: _Tests, value: Any, transaction: object = None) -> Any:

@@ -19,6 +19,7 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import is_vector
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
+    BYTEA,
     CHAR,
     INTEGER,
     JSONB,
@@ -163,6 +164,8 @@ def is_json(binder: ExpressionBinder, node: syntax.IsJson) -> Expr:
     arg = binder.bind(node.operand)
     if arg.type is not None and arg.type.is_json:
         arg = convert(arg, TEXT)
+    elif arg.type == BYTEA:
+        arg = binder.call(node, "convert_from", [arg, Const(None, False, "UTF8")])
     arg = operators.implicit(binder.context, node, arg, TEXT, "argument of IS JSON")
     call = f"text_is_json({{0}}, {node.kind.upper()!r}, {node.unique_keys})"
     names = (("text_is_json", text_is_json),)

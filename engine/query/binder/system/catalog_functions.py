@@ -34,10 +34,8 @@ if TYPE_CHECKING:
 
 @overridable
 def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
-    """Bind a cast to ``jsonpath`` or ``unknown``. Return None for other casts."""
+    """Bind a cast to ``unknown``. Return None for other casts."""
     target = system_type_name(node.type)
-    if target == "jsonpath":  # Paths are text, and the functions that take them parse them.
-        return operators.cast(binder.context, node, binder.bind(node.operand), TEXT)
     if target == "unknown" and isinstance(node.operand, syntax.Null | syntax.String):  # pg_dump writes NULL::unknown.
         return binder.bind(node.operand)
     return None

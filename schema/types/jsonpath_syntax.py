@@ -1,7 +1,7 @@
 """Parses jsonpath (PostgreSQL's manual, section 9.16.2; ISO 9075-2, 6.43 to 6.45).
 
 Precedence, from lowest to highest: ``||``, ``&&``, ``!`` and predicates, ``+ -``, ``* / %``, unary signs, accessors. A
-node is a tuple that starts with its kind, so a parsed path can be cached. `jsonpath` evaluates it.
+node is a tuple that starts with its kind, so a parsed path can be cached. The engine evaluates it.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _TOKEN: Final = re.compile(
     r"""\s*(?:
       (?P<number>(?:[0-9]+\.[0-9]*|\.[0-9]+|[0-9]+)(?:[eE][+-]?[0-9]+)?)
     | (?P<string>"(?:[^"\\]|\\.)*")
-    | (?P<variable>\$(?:[^\W0-9]\w*|"(?:[^"\\]|\\.)*"))
+    | (?P<variable>\$(?:\w+|"(?:[^"\\]|\\.)*"))
     | (?P<word>[^\W0-9][\w$]*)
     | (?P<sign>\*\*|\|\||&&|==|!=|<>|<=|>=|[-+*/%$@.()\[\],?!<>{}])
     )""",
@@ -32,8 +32,13 @@ _TOKEN: Final = re.compile(
 )
 _ESCAPE: Final = re.compile(r"\\(?:x(?P<byte>[0-9a-fA-F]{2})|u\{(?P<code>[0-9a-fA-F]{1,6})\}|(?P<other>.))", re.DOTALL)
 _COMPARISONS: Final = {"==": "==", "!=": "!=", "<>": "!=", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
-_METHODS: Final = frozenset({"abs", "size", "type", "floor", "ceiling", "double"})
-_METHODS_WITH_A_NODE: Final = frozenset({"datetime", "keyvalue"})
+_METHODS: Final = {
+    **dict.fromkeys(("abs", "size", "type", "floor", "ceiling", "double", "keyvalue"), 0),
+    **dict.fromkeys(("bigint", "boolean", "date", "integer", "number", "string"), 0),
+    **dict.fromkeys(("datetime", "time", "time_tz", "timestamp", "timestamp_tz"), 1),
+    "decimal": 2,
+}
+"""The greatest number of arguments of each method."""
 _PREDICATES: Final = frozenset({"compare", "and", "or", "not", "unknown", "exists", "like_regex", "starts"})
 
 
@@ -259,12 +264,17 @@ class _Parser:
         if kind != "word":
             raise self.failure()
         self.at += 1
-        if self.peek() == "(" and text in _METHODS | _METHODS_WITH_A_NODE:
-            self.expect("(")
-            template = self.string() if text == "datetime" and self.kind() == "string" else None
-            self.expect(")")
-            return (text, node, template) if text in _METHODS_WITH_A_NODE else ("method", node, text)
+        if text.lower() in _METHODS and self.accept("("):
+            return ("method", node, text.lower(), self.arguments(text.lower()))
         return ("member", node, text)
+
+    def arguments(self, method: str) -> tuple[Any, ...]:
+        args: list[Any] = []
+        while self.peek() != ")" and len(args) < _METHODS[method] and (not args or self.accept(",")):
+            is_negative = method == "decimal" and not self.accept("+") and self.accept("-")
+            args.append(self.string() if method == "datetime" else -self.integer() if is_negative else self.integer())
+        self.expect(")")
+        return tuple(args)
 
     def everything(self, node: Node) -> Node:
         low, high = 0, -1
@@ -276,8 +286,9 @@ class _Parser:
         return ("everything", node, low, high)
 
     def level(self) -> int:
-        if self.accept("last"):
-            return -1
+        return -1 if self.accept("last") else self.integer()
+
+    def integer(self) -> int:
         if self.kind() != "number" or not self.peek().isdigit():
             raise self.failure()
         return int(self.literal())

@@ -1,0 +1,4 @@
+"""Binds the SQL/JSON functions. The rest of the binder imports this package on first use.
+
+It may import the other packages that bind expressions.
+"""
