@@ -87,6 +87,8 @@ _add("jsonb_insert", (JSONB, _TEXTS, JSONB), JSONB, c.jsonb_insert)
 _add("jsonb_insert", (JSONB, _TEXTS, JSONB, BOOLEAN), JSONB, c.jsonb_insert)
 _add("json_strip_nulls", (JSON,), JSON, t.json_strip_nulls)
 _add("jsonb_strip_nulls", (JSONB,), JSONB, c.jsonb_strip_nulls)
+_add("json_strip_nulls", (JSON, BOOLEAN), JSON, t.json_strip_nulls)
+_add("jsonb_strip_nulls", (JSONB, BOOLEAN), JSONB, c.jsonb_strip_nulls)
 _add("jsonb_pretty", (JSONB,), TEXT, c.jsonb_pretty)
 
 for _n in range(3):

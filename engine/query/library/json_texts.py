@@ -178,21 +178,23 @@ def json_object_keys(text: str) -> list[tuple[str]]:
     return [(key,) for key, _ in raw_members(text)]
 
 
-def json_strip_nulls(text: str) -> str:
+def json_strip_nulls(text: str, in_arrays: bool = False) -> str:
     """``json_strip_nulls``."""
-    return compact(json.loads(text, parse_float=RawJson, parse_int=RawJson, object_pairs_hook=tuple))
+    return compact(json.loads(text, parse_float=RawJson, parse_int=RawJson, object_pairs_hook=tuple), in_arrays)
 
 
-def compact(node: Any) -> str:
+def compact(node: Any, in_arrays: bool = False) -> str:
     """A node as text without blanks and null members. An object is a tuple of members, and a number is its text."""
     if isinstance(node, RawJson):
         return str(node)
     if isinstance(node, tuple):
         return (
             "{"
-            + ",".join(f"{compact(key)}:{compact(value)}" for key, value in yielding(node) if value is not None)
+            + ",".join(f"{compact(key)}:{compact(value, in_arrays)}" for key, value in yielding(node) if value is not None)
             + "}"
         )
     if isinstance(node, str):
         return quoted(_as_text(node))
-    return "[" + ",".join(map(compact, yielding(node))) + "]" if isinstance(node, list) else write(node)
+    if isinstance(node, list):
+        return "[" + ",".join(compact(n, in_arrays) for n in yielding(node) if n is not None or not in_arrays) + "]"
+    return write(node)

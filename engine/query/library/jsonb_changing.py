@@ -190,16 +190,18 @@ def _changed(node: Any, path: list[str], depth: int, change: _Deletion | _Settin
     return node
 
 
-def strip_nulls(node: Any) -> Any:
-    """A node without the members of objects that are null."""
+def strip_nulls(node: Any, in_arrays: bool) -> Any:
+    """A node without the members of objects that are null, and with `in_arrays` without such elements."""
     if isinstance(node, dict):
-        return {k: strip_nulls(v) for k, v in yielding(node.items()) if v is not None}
-    return [strip_nulls(n) for n in yielding(node)] if isinstance(node, list) else node
+        return {k: strip_nulls(v, in_arrays) for k, v in yielding(node.items()) if v is not None}
+    if isinstance(node, list):
+        return [strip_nulls(n, in_arrays) for n in yielding(node) if n is not None or not in_arrays]
+    return node
 
 
-def jsonb_strip_nulls(document: Jsonb) -> Jsonb:
+def jsonb_strip_nulls(document: Jsonb, in_arrays: bool = False) -> Jsonb:
     """``jsonb_strip_nulls``."""
-    return Jsonb.of_root(strip_nulls(document.root))
+    return Jsonb.of_root(strip_nulls(document.root, in_arrays))
 
 
 def jsonb_pretty(document: Jsonb) -> str:
