@@ -9,10 +9,11 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name
-from exdbsql.schema.base.tokens import Token, TokenKind, closing_token, tokenize, top_level
+from exdbsql.schema.base.tokens import Token, TokenKind, closing_token, scan, tokenize, top_level
 
 _OPERATOR_CHARACTERS: Final = frozenset("+-*/<>=~!@#%^&|`?")
 _OPERATOR_MAY_END_IN_SIGN: Final = frozenset("~!@#%^&|`?")
+_SEPARATOR: Final = " : "
 KEYWORDS: Final = RESERVED_WORDS | frozenset(
     [
         "at",
@@ -49,7 +50,7 @@ _NAMES_OF_TYPES: Final = frozenset(
 
 def canonical_tokens(text: str, own_name: str | None = None) -> list[Token]:
     """The tokens of an expression or a query, operators in one piece, without the name of the own table before a column."""
-    tokens = list(_with_operators(text, tokenize(text)))
+    tokens = list(_with_operators(text, list(_with_separators(text, tokenize(text)))))
     if own_name is None:
         return tokens
     kept: list[Token] = []
@@ -118,6 +119,8 @@ def _is_keyword(tokens: Sequence[Token], i: int) -> bool:
 def _needs_blank(tokens: Sequence[Token], i: int) -> bool:
     """Whether a blank stands before token `i`."""
     before, token = tokens[i - 1], tokens[i]
+    if token.is_symbol(_SEPARATOR) or before.is_symbol(_SEPARATOR):
+        return False
     if token.is_symbol(",", ")", "]", ".", "::", ";", ":") or before.is_symbol("(", "[", ".", "::", ":"):
         return False
     if token.kind is TokenKind.PARAMETER and token.value[0] == ":":
@@ -144,7 +147,7 @@ def _is_sign(tokens: Sequence[Token], i: int) -> bool:
     return (
         before is None
         or _is_operator(before)
-        or before.is_symbol("(", ",", "[", ":")
+        or before.is_symbol("(", ",", "[", ":", _SEPARATOR)
         or (before.value not in ("end", "null", "true", "false", "unknown") and _is_keyword(tokens, i - 1))
     )
 
@@ -156,6 +159,21 @@ def _without_outer_parentheses(tokens: list[Token]) -> list[Token]:
             break
         tokens = inner
     return tokens
+
+
+def _with_separators(text: str, tokens: Sequence[Token]) -> Iterator[Token]:
+    """The tokens, with blanks around each colon of JSON_OBJECT. psql and the lexer take ``:name`` for a variable."""
+    in_object = [False]
+    for i, token in enumerate(tokens):
+        if token.is_symbol("(", "["):
+            in_object.append(token.value == "(" and tokens[i - 1].is_word("json_object", "json_objectagg"))
+        elif token.is_symbol(")", "]") and len(in_object) > 1:
+            in_object.pop()
+        elif in_object[-1] and text[token.start] == ":" and token.value != "::":
+            yield Token(TokenKind.SYMBOL, _SEPARATOR, token.start, token.start + 1)
+            yield from scan(text[: token.end], token.start + 1)
+            continue
+        yield token
 
 
 def _with_operators(text: str, tokens: Sequence[Token]) -> Iterator[Token]:

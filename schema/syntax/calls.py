@@ -22,7 +22,7 @@ def read_call(reader: Reader, start: int, parts: list[str]) -> nodes.Call:
     if reader.accept("*"):
         call.is_star = True
     elif reader.key != ")":
-        if schema is None and call.name in sql_json.NAMES:
+        if schema is None and call.name in sql_json.SQL_JSON_NAMES:
             sql_json.read_arguments(reader, call)
         else:
             read_arguments(reader, call, read_argument)

@@ -14,13 +14,15 @@ QUERY_FUNCTIONS: Final = ("json_exists", "json_value", "json_query")
 AGGREGATES: Final = ("json_objectagg", "json_arrayagg")
 _OBJECTS: Final = ("json_object", "json_objectagg")
 _CONTAINERS: Final = ("json_object", "json_array", *AGGREGATES)
-NAMES: Final = frozenset({*QUERY_FUNCTIONS, *_CONTAINERS, "json", "json_scalar", "json_serialize", "json_table"})
+SQL_JSON_NAMES: Final = frozenset(
+    {*QUERY_FUNCTIONS, *_CONTAINERS, "json", "json_scalar", "json_serialize", "json_table"}
+)
 _BEHAVIORS: Final = ("error", "null", "true", "false", "unknown", "empty", "default")
 
 
 def is_sql_json(call: nodes.Call) -> bool:
     """Whether a call means an SQL/JSON function, unless a routine has its name."""
-    if call.name not in NAMES or call.schema not in (None, "pg_catalog"):
+    if call.name not in SQL_JSON_NAMES or call.schema not in (None, "pg_catalog"):
         return False
     return call.json is not None or not (call.name == "json_object" and call.args)
 

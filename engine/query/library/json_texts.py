@@ -190,7 +190,9 @@ def compact(node: Any, in_arrays: bool = False) -> str:
     if isinstance(node, tuple):
         return (
             "{"
-            + ",".join(f"{compact(key)}:{compact(value, in_arrays)}" for key, value in yielding(node) if value is not None)
+            + ",".join(
+                f"{compact(key)}:{compact(value, in_arrays)}" for key, value in yielding(node) if value is not None
+            )
             + "}"
         )
     if isinstance(node, str):

@@ -43,3 +43,10 @@ def test_a_plain_call_prefers_a_routine(con):
 def test_a_printed_path_keeps_its_meaning(con):
     """PostgreSQL drops the inner parentheses."""
     assert con.execute("SELECT '($ + $).abs() > 1'::jsonpath").fetchall() == [("(($ + $).abs() > 1)",)]
+
+
+def test_a_stored_colon_stands_apart_from_the_value(con):
+    con.execute("CREATE TABLE t (k text, CHECK (json_object(k:t.k, 'e':E'x') IS JSON))")
+    con.execute("ALTER TABLE t RENAME TO u")
+    con.execute("INSERT INTO u VALUES ('a')")
+    assert "json_object(k : k, 'e' : E'x')" in con.execute("SHOW CREATE TABLE u").fetchone()[-1]

@@ -28,7 +28,7 @@ from exdbsql.schema.base.manifests import install_hint, listing
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.sql_json import is_sql_json
+from exdbsql.schema.syntax.sql_json import SQL_JSON_NAMES, is_sql_json
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.type_names import names_folder_type, unreserved_folder
 
@@ -109,7 +109,7 @@ def _is_built_in(context: StatementContext, node: syntax.Call) -> bool:
     if node.schema not in (None, *SYSTEM_SCHEMAS):
         return _is_cast(context, node) or _is_in_extension(context, node)
     name = bare_name(node.name)
-    is_registered = name in context.functions or name in context.aggregates or is_sql_json(node)
+    is_registered = name in context.functions or name in context.aggregates
     return is_registered or is_built_in_function(name) or _is_cast(context, node) or _is_in_extension(context, node)
 
 
@@ -120,7 +120,7 @@ def _is_typed_literal(context: StatementContext, node: syntax.Call) -> bool:
 def is_built_in_function(name: str) -> bool:
     """Whether every database has a function or an aggregate of this name."""
     is_core = any(name in names for names in (REGISTRY.functions, FORMS, AGGREGATE_NAMES, WINDOW_FUNCTIONS))
-    return is_core or any(one.version is None for one in listing("functions", name))
+    return is_core or name in SQL_JSON_NAMES or any(one.version is None for one in listing("functions", name))
 
 
 def _is_in_extension(context: StatementContext, node: syntax.Call) -> bool:
