@@ -26,6 +26,7 @@ from exdbsql.schema.changes.type_rules import type_missing
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey, database_key, denied, initial_acl, schema_key
+from exdbsql.schema.model.oids import RESERVED_DATABASES
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.types.sql_types import SqlType
@@ -216,7 +217,7 @@ def _require_new_database(dictionary: "Dictionary", name: str, user: str) -> Non
         raise denied("permission denied to create database")
     if SEPARATOR in name:
         raise ProgrammingError(f'unacceptable database name "{name}"', sqlstate=sqlstate.INVALID_NAME)
-    if name in dictionary.databases or name in ("postgres", "template0", "template1"):
+    if name in dictionary.databases or name in RESERVED_DATABASES:
         raise ProgrammingError(f'database "{name}" already exists', sqlstate=sqlstate.DUPLICATE_DATABASE)
 
 

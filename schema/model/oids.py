@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 FIRST_USER_OID: Final = 16384
 NAMESPACES: Final = {"pg_catalog": 11, "public": 2200, "information_schema": 13000, "pg_temp": 13001}
 DEFAULT_DATABASE: Final = 5
+RESERVED_DATABASES: Final = {"template1": 1, "template0": 4, "postgres": 6}
+"""The names that exist on every PostgreSQL server. CREATE DATABASE refuses them."""
 
 
 class SeedKey(NamedTuple):

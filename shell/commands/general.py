@@ -41,7 +41,8 @@ def connection_info(context: Context, argument: str) -> None:
 
 def databases(context: Context, argument: str) -> None:
     """``\\l``"""
-    names = context.link.execute("SELECT datname FROM pg_catalog.pg_database ORDER BY 1").rows or ()
+    query = "SELECT datname FROM pg_catalog.pg_database WHERE datallowconn ORDER BY 1"
+    names = context.link.execute(query).rows or ()
     node = context.link.description[1]
     executor.show_rows(
         context,

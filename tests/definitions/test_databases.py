@@ -54,6 +54,17 @@ def test_databases_are_separate(db):
     assert (caught.value.table, caught.value.constraint) == ("t", "t_pkey")
 
 
+@pytest.mark.parametrize("default", ["main", "postgres"])
+def test_pg_database_lists_each_taken_name_once(default):
+    with Database(default, Engine(Dictionary())) as db:
+        con = db.connect("postgres")
+        for name in (default, "postgres", "template0", "template1"):
+            assert run(con, f"CREATE DATABASE {name}") == "42P04"
+            listed = f"""SELECT datallowconn, datistemplate, pg_database_size(oid), pg_database_size(datname)
+            FROM pg_database WHERE datname = '{name}'"""
+            assert run(con, listed) == [(name == default, name.startswith("template"), 0, 0)]
+
+
 def test_rename_configure_and_drop(db, monkeypatch):
     monkeypatch.setattr(databases, "CLOSE_WAIT_S", 0)
     main = db.connect()

@@ -29,6 +29,7 @@ from exdbsql.schema.catalogs.declarations import (
     system_row_types,
 )
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.model.oids import RESERVED_DATABASES
 from exdbsql.schema.model.row_security import is_restricted
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES
@@ -265,6 +266,8 @@ class Lookups(PartitionLookups, ObjectFunctions):
             ):
                 tables = [table for table in known.tables if split_name(table)[0] == name]
                 return sum(sizes.table_bytes(transaction, t) + sizes.index_bytes(transaction, t) for t in tables)
+        if database in RESERVED_DATABASES or database in RESERVED_DATABASES.values():
+            return 0
         raise ProgrammingError(f'database "{database}" does not exist', sqlstate="3D000")
 
     def acldefault(self, kind: str, owner: int) -> Array:

@@ -320,17 +320,6 @@ def pg_namespace(source: CatalogSource) -> Rows:
         )
 
 
-def pg_database(source: CatalogSource) -> Rows:
-    """The rows of ``pg_database``."""
-    for name in sorted({"", *source.dictionary.databases}):
-        key = ObjectKey("database", name)
-        yield row(
-            oid=source.oid_of.database(name), datname=source.database_name(name), datdba=roles.owner_id(source.access, key),
-            encoding=6, datlocprovider="c", datallowconn=True, datconnlimit=-1, dattablespace=oids.TABLESPACE,
-            datcollate="C", datctype="C", datacl=roles.acl_items(source.access, key),
-        )  # fmt: skip
-
-
 def pg_rewrite(source: CatalogSource) -> Rows:
     """The rows of ``pg_rewrite``."""
     for name in source.queries:

@@ -391,6 +391,9 @@ FROM pg_catalog.pg_database d
 ORDER BY 1
 -- PostgreSQL lists its own databases.
 -- = ('memory', 'exdb', 'UTF8', 'C', 'C', None, 'libc', None)
+-- = ('postgres', 'exdb', 'UTF8', 'C', 'C', None, 'libc', None)
+-- = ('template0', 'exdb', 'UTF8', 'C', 'C', None, 'libc', None)
+-- = ('template1', 'exdb', 'UTF8', 'C', 'C', None, 'libc', None)
 ;
 SELECT n.nspname AS "Name",
   pg_catalog.pg_get_userbyid(n.nspowner) AS "Owner"

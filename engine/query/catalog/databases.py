@@ -1,0 +1,27 @@
+"""The catalog of databases."""
+
+from exdbsql.engine.query.catalog import oids, roles
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows, row
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.oids import RESERVED_DATABASES
+
+
+def pg_database(source: CatalogSource) -> Rows:
+    """The databases, and the reserved names: programs look for a name here before they create it.
+
+    A reserved name has no data of its own. Its `datallowconn` is false, so that tools visit each database once.
+    """
+    common = row(encoding=6, datlocprovider="c", datconnlimit=-1, datcollate="C", datctype="C")
+    common["dattablespace"] = oids.TABLESPACE
+    for name in sorted({"", *source.dictionary.databases}):
+        key = ObjectKey("database", name)
+        yield common | row(
+            oid=source.oid_of.database(name),
+            datname=source.database_name(name),
+            datdba=roles.owner_id(source.access, key),
+            datallowconn=True,
+            datacl=roles.acl_items(source.access, key),
+        )
+    for name, oid in RESERVED_DATABASES.items():
+        if name != source.database_name(""):
+            yield common | row(oid=oid, datname=name, datdba=oids.OWNER, datistemplate=name != "postgres")
