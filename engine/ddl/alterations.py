@@ -117,9 +117,10 @@ def check_now(
     """
     if isinstance(step, AlterType) or only_renames(step):  # the constraints are only spelled otherwise
         return
+    added = _unvalidated_domain_checks(old, new) if isinstance(step, AlterTable) else []
     old, new = expanded(old), expanded(new)
     retyped = {action.name for action in type_changes(step)}
-    added = [
+    added += [
         check
         for check in new.checks
         if check.is_valid
@@ -131,6 +132,14 @@ def check_now(
         ask = with_known_errors(f"a constraint of table {new.name}", lambda row: asked(row, transaction))
         for row in rows():
             ask(row)
+
+
+def _unvalidated_domain_checks(old: Table, new: Table) -> list[Check]:
+    """The NOT VALID constraints of the domains that columns have just got. They apply, because the values are new."""
+    known = {(one.name, one.domain.name) for one in old.columns if one.domain}
+    columns = tuple(one for one in new.columns if one.domain and (one.name, one.domain.name) not in known)
+    checks = expanded(Table(0, new.name, new.kind, columns)).checks if columns else ()
+    return [replace(check, is_valid=True) for check in checks if not check.is_valid]
 
 
 def _row_change(

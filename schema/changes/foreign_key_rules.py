@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.table import ForeignKey, IndexDef, Table
 from exdbsql.schema.model.table_rules import has_unique_key
 from exdbsql.schema.types.sql_types import SqlType
@@ -64,12 +64,12 @@ def _parent_columns(key: ForeignKey, parent: Table, indexes: Iterable[IndexDef])
             _require_column(name, parent)
         if not has_unique_key(parent, key.parent_columns, indexes):
             if any(set(unique.columns) == set(key.parent_columns) for unique in parent.unique_keys):
-                raise _deferrable_parent(parent, "unique constraint")
+                raise _unusable_key(parent, key.parent_columns, "unique constraint")
             message = f'there is no unique constraint matching given keys for referenced table "{parent.name}"'
             raise ProgrammingError(message, sqlstate=sqlstate.INVALID_FOREIGN_KEY)
         columns = key.parent_columns
     elif parent.primary_key is None and parent.declared_primary_key is not None:
-        raise _deferrable_parent(parent, "primary key")
+        raise _unusable_key(parent, parent.declared_primary_key.columns, "primary key")
     elif parent.primary_key is None:
         message = f'there is no primary key for referenced table "{parent.name}"'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
@@ -81,7 +81,9 @@ def _parent_columns(key: ForeignKey, parent: Table, indexes: Iterable[IndexDef])
     return columns
 
 
-def _deferrable_parent(parent: Table, what: str) -> ProgrammingError:
+def _unusable_key(parent: Table, columns: tuple[str, ...], what: str) -> DatabaseError:
+    if parent.has_key_rule(columns):
+        return NotSupportedError("a foreign key to a column with a nondeterministic collation is not supported")
     message = f'cannot use a deferrable {what} for referenced table "{parent.name}"'
     return ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
 

@@ -21,6 +21,7 @@ from exdbsql.schema.changes.ownership import members_of, relation_key, require_s
 from exdbsql.schema.changes.routine_drops import without_routines
 from exdbsql.schema.changes.routine_entries import routines_in
 from exdbsql.schema.changes.routine_renames import with_renamed_routines
+from exdbsql.schema.changes.schema_constants import with_renamed_constants
 from exdbsql.schema.changes.schema_objects import with_moved_objects
 from exdbsql.schema.changes.type_rules import type_missing
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -67,7 +68,8 @@ def _create_schema(dictionary: "Dictionary", statement: ddl.CreateSchema) -> "Di
 def _rename_schema(dictionary: "Dictionary", statement: ddl.AlterSchema) -> "Dictionary":
     dictionary.access.require_owner(statement.role, require_schema(dictionary, statement.name))
     _require_new_schema(dictionary, statement.new_name, statement.role)
-    return _with_schemas_renamed(dictionary, {statement.name: statement.new_name}, {})
+    made = _with_schemas_renamed(dictionary, {statement.name: statement.new_name}, {})
+    return with_renamed_constants(made, statement.name, statement.new_name)
 
 
 def _in_schema(schema: str, name: str) -> str:

@@ -78,7 +78,8 @@ def _with_clauses(dictionary: "Dictionary", old: Policy, statement: ddl.CreatePo
     for text in filter(None, (using, check)):
         for name in sorted(read_relations(policy_query(old.relation, text))):
             dictionary.access.require(statement.role, schema_key(name), "USAGE")
-            if is_temporary_name(old.relation) and not is_temporary_name(name):  # It would not follow a rename.
+            is_permanent = not is_temporary_name(name) and (name in dictionary.tables or name in dictionary.views)
+            if is_permanent and is_temporary_name(old.relation):  # The policy would not follow its DDL.
                 raise NotSupportedError("a permanent relation in the policy of a temporary table is not supported")
         resolver().called_routines(StoredText(text, "policy", new), dictionary)
     terms = textual_terms("policies", new.relation, RowSecurity(policies=(new,)))

@@ -136,7 +136,7 @@ def _first_argument(call: nodes.Call, functions: Collection[str]) -> nodes.Expre
 def _cast_constants(cast: nodes.Cast) -> Iterator[tuple[nodes.String, str]]:
     """The constants that a cast reads as the names of objects, each with its kind of reference."""
     if (kind := _constant_kind(cast)) and (isinstance(cast.operand, nodes.Array) or not cast.type.is_array):
-        yield from ((one, kind) for one in _strings(cast.operand))
+        yield from ((one, kind) for one in string_elements(cast.operand))
 
 
 def _constant_kind(cast: nodes.Cast) -> str | None:
@@ -144,11 +144,12 @@ def _constant_kind(cast: nodes.Cast) -> str | None:
     return _CONSTANT_KINDS.get(name) if schema in ([], ["pg_catalog"]) else None
 
 
-def _strings(value: nodes.Expression) -> Iterator[nodes.String]:
+def string_elements(value: nodes.Expression) -> Iterator[nodes.String]:
+    """A string constant, or those of an ARRAY constructor."""
     if isinstance(value, nodes.String):
         yield value
     for element in value.elements if isinstance(value, nodes.Array) else ():
-        yield from _strings(element)
+        yield from string_elements(element)
 
 
 def _constant_reference(text: str, constant: nodes.String, kind: str) -> Iterator[Reference]:
@@ -175,7 +176,8 @@ def array_constructors(text: str) -> Iterator[tuple[tuple[int, int], str]]:
     for offset, tree in trees(text) if "{" in text else ():
         unlabelled = {one.value: offset + one.end for one in find_all(tree, nodes.Target) if one.label is None}
         for cast in find_all(tree, nodes.Cast):
-            if _constant_kind(cast) and cast.type.is_array and isinstance(cast.operand, nodes.String):
+            is_followed = _constant_kind(cast) or cast.type.parts[-1] == "regnamespace"
+            if is_followed and cast.type.is_array and isinstance(cast.operand, nodes.String):
                 token = next(scan(text, offset + cast.operand.start))
                 if names := parse_array(cast.operand.value, str):
                     yield (token.start, token.end), _constructor(names)

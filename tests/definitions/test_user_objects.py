@@ -119,3 +119,23 @@ def test_a_start_up_schema_keeps_its_meaning():
 def test_the_forms_that_need_level_3(text, forms):
     made = Dictionary().with_all(parse_ddl(f"CREATE DOMAIN qty AS int; {text}"))
     assert sorted(level_3_forms(Dictionary(), made)) == forms
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "SELECT FROM t JOIN (SELECT 1 AS s) n USING (s)",
+        "CREATE VIEW v AS SELECT 1 FROM t NATURAL JOIN (SELECT 1 AS s) n",
+        "SELECT (s, 1) = (1, 1) FROM t",
+        "CREATE TABLE child (s text REFERENCES t (s))",
+        "CREATE TABLE tree (s text COLLATE ci PRIMARY KEY, parent text REFERENCES tree)",
+    ],
+)
+def test_what_would_ignore_an_operator_or_a_collation_is_refused(con, statement):
+    assert state(con, statement) == "0A000"
+
+
+def test_a_temporary_policy_reads_only_temporary_tables(con):
+    con.execute("CREATE TEMP TABLE mine (n int)")
+    assert state(con, "CREATE POLICY p ON mine USING (EXISTS (SELECT FROM t))") == "0A000"
+    assert state(con, "CREATE POLICY p ON mine USING (n IN (SELECT oid::int FROM pg_roles))") is None

@@ -12,7 +12,15 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.txn import foreign_key_checks
 from exdbsql.engine.txn.rebuilds import same_key
 from exdbsql.engine.txn.sequences import SequenceValues
-from exdbsql.schema.changes import action_order, alter_changes, alter_identity, apply, enum_changes, view_dependencies
+from exdbsql.schema.changes import (
+    action_order,
+    alter_changes,
+    alter_identity,
+    apply,
+    enum_changes,
+    schema_constants,
+    view_dependencies,
+)
 from exdbsql.schema.changes.other_relations import for_actual_kind
 from exdbsql.schema.changes.table_changes import views_naming
 from exdbsql.schema.changes.view_dependencies import RelationChange, may_use_column
@@ -54,6 +62,7 @@ def _one_by_one(_: AnyFunction, actions: Iterable[AlterAction]) -> list[tuple[Al
     alter_changes.without_sequence_defaults,
     alter_identity.with_sequence_type,
     enum_changes.with_renamed_literals,
+    schema_constants.with_renamed_constants,
 )
 def _unchanged(_: AnyFunction, dictionary: Dictionary, *arguments: Any, **options: Any) -> Dictionary:
     return dictionary

@@ -101,6 +101,14 @@ def test_a_closed_session_holds_back_no_snapshot(database, con):
     eventually(lambda: run(con, SETTLED).fetchall() == [(2,)])
 
 
+@pytest.mark.parametrize(("before", "status"), [("SELECT", "aborted"), ("SAVEPOINT s", "in progress")])
+def test_an_error_aborts_an_id_unless_its_block_can_go_on(database, con, before, status):
+    own = value(con, "BEGIN; SELECT txid_current()")
+    with pytest.raises(exdbsql.DataError):
+        run(con, f"{before}; SELECT 1 / 0")
+    assert value(database.connect(), f"SELECT txid_status({own})") == status
+
+
 def test_old_outcomes_are_forgotten(database, con, monkeypatch):
     monkeypatch.setattr("exdbsql.engine.txn.system.transaction_ids.KEPT_OUTCOMES", 5)
     slow = database.connect()
