@@ -272,6 +272,8 @@ class DatabaseStatistics:
         table = dictionary.tables[name]
         for key in (one for one in table.uniques if not table.has_key_rule(one.columns)):
             found.append(IndexDef(key.name, name, table.key_parts(key), unique=not key.deferrable))
+        if partitions := self._partitions(name):
+            return [index for index in found if partitions.has_index(index.name)] + partitions.leaf_indexes()
         return found
 
     def computed_indexes(self, name: str) -> list[tuple[IndexDef, BoundIndex]]:
