@@ -60,7 +60,7 @@ class ReplayCost:
 
     def load_s(self) -> float:
         """The time to load a checkpoint of the current state, which includes building all indexes."""
-        return sum(map(self._table_load_s, self._database.tables.values()))
+        return sum(map(self._table_load_s, self._database.stores()))
 
     def _table_load_s(self, store: TableStore) -> float:
         if store.is_on_disk and self._saves_disk():

@@ -26,6 +26,7 @@ from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import StorageOption, Table
 
 log = logging.getLogger("exdbsql.engine")
@@ -140,6 +141,7 @@ class Placement:
 
     def review(self, changes: Sequence[tuple[TableStore, Writes]] = ()) -> None:
         """Make room for a commit that has not changed anything yet."""
+        self.place(store for store, _ in changes if store.definition.id in SYSTEM_TABLES)  # No DDL places them.
         self.rows_until_review = REVIEW_ROWS
         if (budget := self.budget) is None:
             return

@@ -12,6 +12,7 @@ from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.engine.database import Database as Engine
 from exdbsql.replication.discarded_rows import save_replicated
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES
 from exdbsql.shell.execution.dump import write_dump
 from waiting import eventually
 
@@ -165,12 +166,13 @@ def test_discarded_objects_are_saved(database, tmp_path):
     assert "lo_put('1', 0, '\\x616263')" in save_replicated(database.engine, tmp_path).read_text()
 
 
-def test_a_transaction_exceeds_the_memory_limit(tmp_path, monkeypatch):
+@pytest.mark.parametrize("options", [{"db_segment_size": 4 << 20}, {"storage": "disk"}])
+def test_pages_move_to_disk(tmp_path, monkeypatch, options):
     monkeypatch.setattr("exdbsql.api._runtime", None)
     exdbsql.init_runtime(is_disk=True)
 
     def opened():
-        return exdbsql.open_database("big", Dictionary(), is_disk=True, db_segment_size=4 << 20, state_dir=tmp_path)
+        return exdbsql.open_database("big", Dictionary(), is_disk=True, state_dir=tmp_path, **options)
 
     with opened() as database:
         con = database.connect()
@@ -179,6 +181,7 @@ def test_a_transaction_exceeds_the_memory_limit(tmp_path, monkeypatch):
             con.execute("SELECT lowrite(0, ?)", (bytes([number]) * 250_000,))
         assert value(con, f"SELECT lo_truncate(0, 9000001); SELECT loread(lo_open(1, {READ}), 1)") == bytes(1)
         run(con, "COMMIT")
+        assert database.engine.tables_by_id[LARGE_OBJECT_PAGES.id].is_on_disk
     with opened() as database:
         con = database.connect()
         assert value(con, "SELECT lo_get(1, 8999999, 9)") == bytes([35, 36])
