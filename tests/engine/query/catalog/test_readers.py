@@ -21,6 +21,7 @@ CREATE SCHEMA other; COMMENT ON SCHEMA other IS 'schema';
 CREATE TYPE mood AS ENUM ('ok'); CREATE TYPE pair AS (a int, m mood); COMMENT ON TYPE mood IS 'type';
 CREATE DOMAIN positive AS int CHECK (VALUE > 0);
 CREATE SEQUENCE counter;
+SELECT lo_from_bytea(7, 'a'), lo_from_bytea(8, 'b'); COMMENT ON LARGE OBJECT 7 IS 'object';
 CREATE TABLE log (n int PRIMARY KEY) PARTITION BY LIST (n); CREATE TABLE log_rest PARTITION OF log DEFAULT;
 CREATE TABLE shelf (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, code int, during int4range,
     CONSTRAINT apart EXCLUDE USING gist (during WITH &&));
