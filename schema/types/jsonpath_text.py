@@ -3,9 +3,11 @@
 from decimal import Decimal
 from typing import Final
 
+from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.jsonpath_syntax import Node, is_predicate, parse_path
 from exdbsql.schema.values.json_text import write
 
@@ -17,8 +19,11 @@ _SYMBOLS: Final = {"or": "||", "and": "&&", "starts": "starts with", "root": "$"
 @text_cache(512)
 def canonical_path(text: str) -> str:
     """The output for the path that `text` spells. Raises DataError if it is none."""
-    path = parse_path(text)
-    return "strict " * path.strict + _operand(path.root, _ATOM)
+    try:
+        path = parse_path(text)
+        return "strict " * path.strict + _operand(path.root, _ATOM)
+    except RecursionError:
+        raise DataError("jsonpath is nested too deeply", sqlstate=sqlstate.STATEMENT_TOO_COMPLEX) from None
 
 
 def _number(node: Node) -> int | Decimal | None:

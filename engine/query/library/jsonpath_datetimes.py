@@ -8,7 +8,7 @@ from exdbsql.engine.query.library.datetime_reading import read_exactly
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.types.datetime_types import format_time
 from exdbsql.schema.types.text_types import value_to_text
-from exdbsql.schema.values.infinity import midnight
+from exdbsql.schema.values.infinity import Infinite, midnight
 from exdbsql.schema.values.session_zone import in_session_zone, offset_text, with_zone
 
 Moment: TypeAlias = date | time
@@ -93,7 +93,7 @@ def type_name(item: Moment) -> str:
 
 def as_string(item: Moment) -> str:
     """The JSON string for an item in a result."""
-    if not isinstance(item, (time, datetime)):
+    if not isinstance(item, (time, datetime)) or isinstance(item, Infinite):
         return item.isoformat()
     day, clock = (f"{item.date()}T", item.time()) if isinstance(item, datetime) else ("", item.replace(tzinfo=None))
     return day + format_time(clock) + (offset_text(item.utcoffset(), with_minutes=True) if item.tzinfo else "")

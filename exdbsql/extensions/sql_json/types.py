@@ -5,6 +5,7 @@ from typing import Any, Final
 from exdbsql.schema.types.jsonpath_text import canonical_path
 from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
 from exdbsql.schema.values.conversion import Conversions, mismatch, unreadable
+from exdbsql.schema.values.json_text import check_text
 from exdbsql.schema.values.typed_value import CanonicalText
 
 NAME: Final = "jsonpath"
@@ -20,7 +21,7 @@ def _coerce(value: Any) -> CanonicalText | None:
         raise mismatch(NAME, value)
     if not value.strip():
         raise unreadable(NAME, value)
-    return CanonicalText(NAME, canonical_path(value))
+    return CanonicalText(NAME, check_text(canonical_path(value)))
 
 
 def _encode(value: CanonicalText, encoding: str = "utf-8") -> bytes:
