@@ -36,7 +36,15 @@ def _evaluated(session: CommandSession, name: str, bound: Bound) -> Bound:
         return bound
     check_form(parent, bound)
     types = partition_key_types(session.dictionary, parent)
-    return with_values(bound, lambda text, position: _literal(session, text, types[position]))
+    parts = parent.partition_key.parts if parent.partition_key else ()
+
+    def checked(text: str, position: int) -> str | None:
+        literal, part = _literal(session, text, types[position]), parts[position]
+        if part.expression is None and (domain := parent.column(part.name).domain) is not None:
+            session.run(session.names.shown_sql(f"VALUES ({literal or 'NULL'}::{domain})"))
+        return literal
+
+    return with_values(bound, checked)
 
 
 def _literal(session: CommandSession, expression: str, kind: SqlType) -> str | None:

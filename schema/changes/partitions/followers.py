@@ -7,6 +7,7 @@ from exdbsql.schema.base.stored_names import sibling_name
 from exdbsql.schema.changes.partitions.bounds import with_values
 from exdbsql.schema.changes.partitions.copies import members_of
 from exdbsql.schema.changes.partitions.keys import check_enforceable, check_key_columns
+from exdbsql.schema.changes.partitions.referenced_keys import check_referenced_keys
 from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError
@@ -22,6 +23,8 @@ if TYPE_CHECKING:
 
 def with_consistent_trees(before: "Dictionary", made: "Dictionary", statement: DdlStatement) -> "Dictionary":
     """`made` without the records of dropped copies, and with the current enum labels in its bounds."""
+    if not statement.is_step:
+        check_referenced_keys(before, made, statement)
     tables = {}
     for old, new in changed_tables(before, made):
         if new is None:

@@ -8,6 +8,7 @@ from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.changes.partitions.alter import alter_tree
 from exdbsql.schema.changes.partitions.attachment import create_partition
 from exdbsql.schema.changes.partitions.copies import attach_index, copy_new_members, copy_trigger, follow_rename
+from exdbsql.schema.changes.partitions.referenced_keys import check_referenced_keys
 from exdbsql.schema.changes.partitions.steps import Steps
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
@@ -46,6 +47,7 @@ def steps_of(dictionary: "Dictionary", statement: ddl.DdlStatement) -> Steps:
             _create_trigger(steps, statement)
         case ddl.AlterTrigger() | ddl.DropTrigger():
             _change_trigger(steps, statement)
+    check_referenced_keys(dictionary, steps.dictionary, statement)
     return steps
 
 

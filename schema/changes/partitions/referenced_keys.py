@@ -1,0 +1,46 @@
+"""Keeps foreign keys from relying on a unique key that was created with ONLY, and that some leaves still lack."""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.changed_objects import changed_tables
+from exdbsql.schema.model.ddl_statements import DdlStatement, DropIndex
+from exdbsql.schema.model.partition_members import table_of_index
+from exdbsql.schema.model.partition_tree import is_valid_index, original_of
+from exdbsql.schema.model.table import Table
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def check_referenced_keys(before: "Dictionary", made: "Dictionary", statement: DdlStatement) -> None:
+    """Check the result of a whole statement. Between its steps, a key may lack copies."""
+    losers = [table_of_index(before, name) for name in statement.names] if isinstance(statement, DropIndex) else []
+    for old, new in changed_tables(before, made):
+        if new is None:
+            continue
+        if old is not None and new.unique_keys != old.unique_keys:
+            losers.append(new)
+        for key in new.foreign_keys:
+            is_new = (old is None or key not in old.foreign_keys) and not original_of(new, key.name, "foreign key")
+            if is_new and _lacks_key(made, made.tables.get(key.parent), key.parent_columns):
+                message = f'there is no unique constraint matching given keys for referenced table "{key.parent}"'
+                raise ProgrammingError(message, sqlstate=sqlstate.INVALID_FOREIGN_KEY)
+    for table in filter(None, losers):
+        for child, key in made.referencing(table.name):
+            if _lacks_key(made, made.tables[table.name], key.parent_columns):
+                raise ProgrammingError(
+                    f"cannot drop a key of table {table.name} because other objects depend on it",
+                    sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
+                    detail=f"constraint {key.name} on table {child.name} depends on it",
+                )
+
+
+def _lacks_key(dictionary: "Dictionary", table: Table | None, columns: Sequence[str]) -> bool:
+    if table is None or table.partition_key is None:
+        return False
+    keys = {key.name: key.columns for key in table.certain_keys}
+    keys |= {one.name: one.column_names for one in dictionary.indexes_of(table.name) if one.unique and one.is_plain}
+    return not any(set(own) == set(columns) and is_valid_index(dictionary, table, name) for name, own in keys.items())
