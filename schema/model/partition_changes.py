@@ -69,8 +69,11 @@ def relied_on_tables(before: "Dictionary", after: "Dictionary", part: str, key: 
     """The tables whose definitions and direct partitions must stay as they are beside the change of an entry.
 
     A change of a table relies on that table, because it must reach all its partitions. A table that enters or leaves a
-    tree also relies on its ancestors, its descendants, and the default partition beside it.
+    tree also relies on its ancestors, its descendants, and the default partition beside it. A new foreign key relies on
+    the tree in which it has found the referenced rows.
     """
+    if part == "tables" and key in after.tables:
+        yield from _newly_referenced(after, before.tables.get(key), after.tables[key])
     has_moved = part == "tables" and _place(before, before.tables.get(key)) != _place(after, after.tables.get(key))
     for dictionary in (before, after) if part in ("tables", "indexes", "triggers") else ():
         name = dictionary.indexes[key].table if part == "indexes" and key in dictionary.indexes else key
@@ -81,3 +84,10 @@ def relied_on_tables(before: "Dictionary", after: "Dictionary", part: str, key: 
             tops = filter(None, (table, default_partition(dictionary, ancestors[0])))
             yield from (one.name for top in tops for one in subtree_of(dictionary, top))
             yield from (one.name for one in ancestors)
+
+
+def _newly_referenced(after: "Dictionary", old: Table | None, new: Table) -> Iterator[str]:
+    for key in new.foreign_keys:
+        parent = after.tables[key.parent]
+        if parent.partition_key is not None and (old is None or key not in old.foreign_keys):
+            yield from (one.name for one in subtree_of(after, parent))

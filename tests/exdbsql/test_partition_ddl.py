@@ -153,3 +153,15 @@ def test_the_script_of_a_dictionary_recreates_the_tree(database):
     )
     assert run(database.connect(), *TREE, ATTACH, *statements, "COMMIT") is None
     assert canonical(database.dictionary).difference(database.dictionary) == []
+
+
+@pytest.mark.parametrize("order", [1, -1])
+@pytest.mark.parametrize("removal", [DETACH, "DROP TABLE p1"])
+def test_a_new_foreign_key_and_the_removal_of_its_rows_do_not_both_commit(pair, removal, order):
+    first, second = pair
+    rows = "INSERT INTO p VALUES (1)", "INSERT INTO loose (k) VALUES (1)"
+    assert run(first, "ALTER TABLE p ADD UNIQUE (k)", *rows, "COMMIT") is None
+    slow, fast = ("ALTER TABLE loose ADD FOREIGN KEY (k) REFERENCES p (k)", removal)[::order]
+    assert run(first, slow) is None
+    assert run(second, fast, "COMMIT") is None
+    assert run(first, "COMMIT") == "23503"
