@@ -14,10 +14,12 @@ from exdbsql.engine.query.catalog.schema_objects import listed_objects
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows
 from exdbsql.engine.query.catalog.triggers import all_triggers, column_numbers
 from exdbsql.engine.query.catalog.user_operators import function_of, operand_oids
+from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.changes.collation_changes import collation_uses
 from exdbsql.schema.changes.column_mentions import mentions
 from exdbsql.schema.changes.extension_uses import dependents
 from exdbsql.schema.changes.routine_uses import Use, called
+from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.oids import FIRST_USER_OID
 from exdbsql.schema.model.policies import policy_query
 from exdbsql.schema.model.queries import read_relations
@@ -27,12 +29,12 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.schema_objects import ExtendedStatistics
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.stored_texts import CODE_PARTS, StoredText, texts_of
-from exdbsql.schema.model.table import ForeignKey, UniqueKey
+from exdbsql.schema.model.table import Check, ForeignKey, UniqueKey
 from exdbsql.schema.types.range_types import RangeType
 
 _Address = tuple[int, int, int]
 _Edges = Iterator[tuple[_Address, _Address, str]]
-"""The dependent object, the referenced object, and n (normal), a (automatic), i (internal) or e (extension)."""
+"""The dependent object, the referenced object, and the ``deptype`` (PostgreSQL's manual, section 53.18)."""
 
 
 def _address(catalog: str, oid: int, column: int = 0) -> _Address:
@@ -41,6 +43,21 @@ def _address(catalog: str, oid: int, column: int = 0) -> _Address:
 
 def _relation(source: CatalogSource, name: str, column: int = 0) -> _Address:
     return _address("pg_class", source.oid_of.relation(name), column)
+
+
+def _columns(source: CatalogSource, relation: str, names: Iterable[str]) -> list[_Address]:
+    wanted = set(names)
+    numbered = enumerate(source.columns(relation), 1) if wanted else ()
+    return [_relation(source, relation, number) for number, column in numbered if column.name in wanted]
+
+
+def _columns_in(source: CatalogSource, relation: str, *expressions: str | None) -> list[_Address]:
+    return _columns(source, relation, (name for text in expressions if text for name in referenced_columns(text)))
+
+
+def _belongs_to(source: CatalogSource, dependent: _Address, table: str, columns: Iterable[str]) -> _Edges:
+    """An object is dropped with any of its columns. It depends on the whole table only if it has none."""
+    return ((dependent, one, "a") for one in _columns(source, table, columns) or [_relation(source, table)])
 
 
 def _types(dependent: _Address, *used: int) -> _Edges:
@@ -58,12 +75,6 @@ def _of_relations(source: CatalogSource) -> _Edges:
     for name in (*source.tables, *source.views, *source.composites):
         for number, column in enumerate(source.columns(name), 1):
             yield from _types(_relation(source, name, number), source.oid_of.type(column.domain or column.type))
-    for name, index in source.indexes.items():
-        if index.exclusion is not None:
-            constraint = _address("pg_constraint", source.oid_of.constraint(index.table, name))
-            yield from ((constraint, _relation(source, index.table), "a"), (_relation(source, name), constraint, "i"))
-        elif name in source.dictionary.indexes:
-            yield _relation(source, name), _relation(source, index.table), "a"
     for name, sequence in source.sequences.items():
         if sequence.owned_by is not None and (table := source.dictionary.tables[sequence.owned_by[0]]).has_column(
             sequence.owned_by[1]
@@ -76,9 +87,32 @@ def _of_relations(source: CatalogSource) -> _Edges:
             )
 
 
+def _of_indexes(source: CatalogSource) -> _Edges:
+    """The indexes other than those of keys, and the EXCLUDE constraints."""
+    for name, index in source.indexes.items():
+        if name not in source.dictionary.indexes:
+            continue
+        own = holder = _relation(source, name)
+        if index.exclusion is not None:
+            holder = _address("pg_constraint", source.oid_of.constraint(index.table, name))
+            yield own, holder, "i"
+        yield from _belongs_to(source, holder, index.table, index.column_names + index.include)
+        for column in _columns_in(source, index.table, index.where, *(one.expression for one in index.columns)):
+            yield own, column, "a"
+
+
 def _of_partitions(source: CatalogSource) -> _Edges:
-    for catalog, oid, parent, kind in partition_dependencies(source):
-        yield _address(catalog, oid), _address(catalog, parent), kind
+    for catalog, oid, parent, partition in partition_dependencies(source):
+        own = _address(catalog, oid)
+        if own == _relation(source, partition):
+            yield own, _address(catalog, parent), "a"
+        else:
+            yield own, _address(catalog, parent), "P"
+            yield own, _relation(source, partition), "S"
+    for name, table in source.tables.items():
+        for part in table.partition_key.parts if table.partition_key else ():
+            used = referenced_columns(part.expression) if part.expression else [part.name]
+            yield from ((column, _relation(source, name), "i") for column in _columns(source, name, used))
 
 
 def _of_types(source: CatalogSource) -> _Edges:
@@ -102,9 +136,13 @@ def _of_types(source: CatalogSource) -> _Edges:
 
 def _of_defaults(source: CatalogSource) -> _Edges:
     for oid, table, column, text in defaults(source):
-        yield _address("pg_attrdef", oid), _address("pg_class", table, column), "a"
+        own, name = _address("pg_attrdef", oid), source.relations[table]
+        is_generated = source.columns(name)[column - 1].generated is not None
+        yield own, _relation(source, name, column), "i" if is_generated else "a"
+        if is_generated:
+            yield from ((own, one, "n") for one in _columns_in(source, name, text))
         for sequence in sorted(referenced_relations(text)):
-            yield _address("pg_attrdef", oid), _relation(source, sequence), "n"
+            yield own, _relation(source, sequence), "n"
 
 
 def _of_constraints(source: CatalogSource) -> _Edges:
@@ -112,11 +150,14 @@ def _of_constraints(source: CatalogSource) -> _Edges:
         yield _address("pg_constraint", oid), _address("pg_type", source.oid_of.user_types(domain.name)[0]), "a"
     for oid, table, constraint in constraints(source):
         own = _address("pg_constraint", oid)
-        yield own, _relation(source, table.name), "a"
-        if isinstance(constraint, UniqueKey):
+        columns = referenced_columns(constraint.expression) if isinstance(constraint, Check) else constraint.columns
+        yield from _belongs_to(source, own, table.name, columns)
+        if isinstance(constraint, Check):
+            yield from ((own, one, "n") for one in _columns(source, table.name, columns))
+        elif isinstance(constraint, UniqueKey):
             yield _relation(source, constraint.name), own, "i"
         elif isinstance(constraint, ForeignKey) and (index := source.referenced_index(constraint)) is not None:
-            yield own, _relation(source, constraint.parent), "n"
+            yield from ((own, one, "n") for one in _columns(source, constraint.parent, constraint.parent_columns))
             yield own, _relation(source, index.name), "n"
 
 
@@ -124,6 +165,7 @@ def _of_queries(source: CatalogSource) -> _Edges:
     for name, query in source.queries.items():
         rule = _address("pg_rewrite", source.oid_of.rule(name))
         yield rule, _relation(source, name), "i"
+        yield rule, _relation(source, name), "n"
         for read in sorted(read_relations(query)):
             used = source.used_columns(query, read)
             for column in used or [0]:
@@ -172,7 +214,9 @@ def _of_objects(source: CatalogSource) -> _Edges:
         own = _address(catalog, oid)
         yield own, _address("pg_namespace", source.namespace(one.name)), "n"
         if isinstance(one, ExtendedStatistics):
-            yield own, _relation(source, one.table), "a"
+            plain = (column.name for column in source.columns(one.table) if quote_name(column.name) in one.keys)
+            yield from _belongs_to(source, own, one.table, plain)
+            yield from ((own, column, "a") for column in _columns_in(source, one.table, *one.keys))
         else:
             for use in collation_uses(source.dictionary, one.name):
                 yield _user(source, use._replace(place="column") if use.place == "generated" else use), own, "n"
@@ -188,6 +232,7 @@ def _of_triggers(source: CatalogSource) -> _Edges:
         yield from (
             (own, _relation(source, trigger.relation, number), "n") for number in column_numbers(source, trigger)
         )
+        yield from ((own, one, "n") for one in _columns_in(source, trigger.relation, trigger.condition))
         yield from _calls(source, own, [function.routine] if function.key else [])
         if constraint:
             yield _address("pg_constraint", constraint), own, "i"
@@ -195,19 +240,19 @@ def _of_triggers(source: CatalogSource) -> _Edges:
 
 
 def _of_texts(source: CatalogSource) -> _Edges:
-    """The routines that stored texts call, and the relations and types that routines and triggers name."""
+    """The routines and types that stored texts use, and the relations that routines and triggers name."""
     known = source.dictionary
     stored_names = Names(known, STORED_PATH)
-    for part in ("tables", "views", "indexes", "types", *CODE_PARTS) if known.routines else ():
+    for part in ("tables", "views", "indexes", "types", *CODE_PARTS) if known.routines or known.types else ():
         created = {name: index for name, index in sorted(source.indexes.items()) if name in known.indexes}
         for value in (created if part == "indexes" else source.listed(getattr(known, part))).values():
             for text in texts_of(part, value):
                 own = _holder(source, text)
                 yield from _calls(source, own, chain(*called(known, text, known.routines).values()))
-                for reference in code_references(text.text) if part in ("routines", "triggers") else ():
+                for reference in code_references(text.text):
                     if (stored := reference.stored(stored_names)) in known.types:
                         yield from _types(own, source.oid_of.type(known.types[stored]))
-                    elif stored_names.is_relation(stored):
+                    elif part in ("routines", "triggers") and stored_names.is_relation(stored):
                         for number in _named_columns(source, text, stored) or [0]:
                             yield own, _relation(source, stored, number), "n"
 
@@ -268,6 +313,7 @@ def pg_depend(source: CatalogSource) -> Rows:
     """The rows of ``pg_depend``."""
     for edges in (
         _of_relations,
+        _of_indexes,
         _of_partitions,
         _of_types,
         _of_defaults,

@@ -77,13 +77,13 @@ def parent_trigger(source: CatalogSource, trigger: Trigger) -> int:
 
 
 def partition_dependencies(source: CatalogSource) -> Iterator[tuple[str, int, int, str]]:
-    """The catalog, the two OIDs and the kind of each dependency of a partition or copy on its parent."""
+    """For each partition or copy: its catalog, its OID, its parent's OID and the name of the partition."""
     for name, parent in _parents(source):
-        kind = "a" if name in source.tables else "P"
-        yield "pg_class", source.oid_of.relation(name), source.oid_of.relation(parent), kind
+        partition = name if name in source.tables else source.indexes[name].table
+        yield "pg_class", source.oid_of.relation(name), source.oid_of.relation(parent), partition
     for oid, table, constraint in constraints(source):
         if original := constraint_columns(source, table, constraint).get("conparentid"):
-            yield "pg_constraint", oid, original, "P"
+            yield "pg_constraint", oid, original, table.name
     for trigger in source.triggers:
         if original := parent_trigger(source, trigger):
-            yield "pg_trigger", source.oid_of.trigger(trigger.relation, trigger.name), original, "P"
+            yield "pg_trigger", source.oid_of.trigger(trigger.relation, trigger.name), original, trigger.relation
