@@ -1,0 +1,4 @@
+storage:
+  postgres:
+    postgres_url: {env: SQLALCHEMY_URL}
+telemetry: {enabled: false}

@@ -1,0 +1,15 @@
+PREPARE ids AS SELECT id FROM keeper;
+SELECT plan(12);
+SELECT fk_ok('hive', 'keeper', 'keeper', 'id');
+SELECT set_eq('ids', ARRAY[1]);
+SELECT is(1 + 1, 2);
+SELECT has_table('keeper');
+SELECT col_is_pk('keeper', 'id');
+SELECT col_type_is('keeper', 'name', 'text');
+SELECT col_default_is('keeper', 'name', 'x');
+SELECT has_index('keeper', 'by_name');
+SELECT has_function('plan');
+SELECT throws_ok('insert into keeper values (1)', '23505');
+SELECT results_eq('select id from keeper', ARRAY[1]);
+SELECT set_eq('select name from keeper', ARRAY['Ann']);
+SELECT * FROM finish();
