@@ -64,6 +64,7 @@ class Storage:
         self.engine = Database(Dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
         self.folder = folder.absolute()
         self._log = WriteAheadLog(folder)
+        self.counters = self._log.counters
         self._checkpoints = Checkpoints(self._log, self.engine, lambda: self._content)
         self.schema = ""
 

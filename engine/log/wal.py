@@ -43,6 +43,7 @@ from time import monotonic
 from typing import Final
 
 from exdbsql.engine.log import lock_file
+from exdbsql.engine.log.counters import LogCounters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.disk_sync import make_folder, sync_data, sync_file, sync_folder
 from exdbsql.schema.base.locks import new_lock
@@ -126,6 +127,7 @@ class WriteAheadLog:
             OperationalError: 55006, another process has it; 58030, the file system refuses.
         """
         self.folder = folder
+        self.counters = LogCounters()
         self.format_version = format_version
         self.size = self.checkpoint_size = 0
         self.table_files: tuple[Path, bytes] | None = None
@@ -303,6 +305,8 @@ class WriteAheadLog:
                 os.ftruncate(self._file, length)
             self._write(data, length)
             self._length, self.size, self.end = grown
+            self.counters.records += 1
+            self.counters.record_bytes += self._length - length
         except BaseException as problem:
             self._take_back(length)
             if isinstance(problem, OSError):
@@ -400,6 +404,7 @@ class WriteAheadLog:
             self._take_back(max(kept, _HEADER.size))
             raise failure from problem
         self._synced = reached
+        self.counters.syncs += 1
 
     def _fail(self, problem: OSError) -> OperationalError:
         """Reject all further writes. Even ENOSPC gives 58030, because 53100 means that a commit had no effect."""
@@ -607,11 +612,13 @@ class CheckpointFile:
         """
         try:
             with self._using:
+                start = monotonic()
                 self._write(framed(record))
                 self._unsynced += len(record)
                 if self._unsynced >= _CHECKPOINT_SYNC_BYTES:
                     sync_data(self._file.fileno())
                     self._unsynced = 0
+                self._owner.counters.checkpoint_write_s += monotonic() - start
         except OSError as problem:
             raise io_error(self._aside, problem) from problem
 
@@ -624,6 +631,7 @@ class CheckpointFile:
         try:
             with self._using:
                 self._write(b"")
+                start = monotonic()
                 sync_file(self._file.fileno())
                 self._file.close()
                 if self.table_files is not None:
@@ -631,6 +639,8 @@ class CheckpointFile:
                 self._aside.rename(self._path)
             self._owner.table_files = self.table_files
             sync_folder(self._path.parent)
+            self._owner.counters.checkpoints += 1
+            self._owner.counters.checkpoint_sync_s += monotonic() - start
             self._owner.forget_before(self._number)
         except OSError as problem:
             raise io_error(self._path, problem) from problem

@@ -30,6 +30,7 @@ class Statistics:
     """The statistics of a node. They are neither stored nor replicated.
 
     Attributes:
+        shared_reset_at: the time of the last reset, for each target of ``pg_stat_reset_shared``.
         conflicts: the conflicts that the node's sessions lost, by table ID.
         slow: the recent slow statements with the IDs of their roles, newest first.
         exchanges: the outcomes of the scheduled exchanges, by schedule.
@@ -38,6 +39,7 @@ class Statistics:
 
     def __init__(self) -> None:
         self.started_at = time()
+        self.shared_reset_at = dict.fromkeys(("archiver", "bgwriter", "recovery_prefetch", "wal"), self.started_at)
         self.statements = StatementStatistics()
         self.conflicts: defaultdict[int, int] = defaultdict(int)
         self.slow: deque[tuple[int, SlowStatement]] = deque(maxlen=KEPT_SLOW)

@@ -106,6 +106,7 @@ class NodeStorage:
         self._node_id = node_id
         self.folder = folder.absolute()
         self._log = reader or WriteAheadLog(folder, NODE_FORMAT)
+        self.counters = self._log.counters
         self.engine = Engine(Dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
         self._checkpoints = Checkpoints(self._log, self.engine, self._content_if_alone, self._saves_disk)
         self._saved_tables: frozenset[int] | None = None

@@ -44,7 +44,7 @@ OF_SESSION: Final = {
     "pg_last_wal_replay_lsn() pg_lsn": "node_views.replayed_position",
     "pg_stat_reset() void": "views.reset",
     "pg_stat_reset_single_table_counters(oid) void": "views.reset_table",
-    "pg_stat_reset_shared(text) void": "views.reset_unmeasured",
+    "pg_stat_reset_shared(text) void": "views.reset_shared",
     "pg_stat_reset_single_function_counters(oid) void": "views.reset_unmeasured",
 }
 """The methods, as paths from :class:`~exdbsql.session.system.activity.Activity`."""

@@ -3,7 +3,7 @@
 A log position is the index of an entry in the cluster's log, and not a number of bytes.
 """
 
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from ipaddress import ip_address
 
 from exdbsql.monitoring.status import cluster_status
@@ -50,14 +50,6 @@ class NodeViews:
         if self._standby() is None:
             raise OperationalError("recovery is not in progress", sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
         return "not paused"
-
-    def unmeasured(self) -> Rows:
-        """The single row of a view whose counters are all NULL."""
-        yield {"stats_reset": datetime.fromtimestamp(self._database.statistics.started_at, UTC)}
-
-    def archiver(self) -> Rows:
-        """``pg_stat_archiver``. No log file is ever archived."""
-        return (one | {"archived_count": 0, "failed_count": 0} for one in self.unmeasured())
 
     def followers(self) -> Rows:
         """``pg_stat_replication``: on the leader, the other connected members."""

@@ -4,12 +4,17 @@ import json
 from collections.abc import Iterator
 from dataclasses import asdict
 from datetime import UTC, datetime
+from decimal import Decimal
+from time import time
 from typing import Final
 
+from exdbsql.engine.log.counters import LogCounters
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
+from exdbsql.schema import sqlstate
 from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.errors import DataError
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.conflict_view import conflict_rows
 
@@ -157,6 +162,61 @@ class StatisticsViews:
         """``pg_stat_database_conflicts``. Applying the log cancels no query."""
         causes = ("tablespace", "lock", "snapshot", "bufferpin", "deadlock")
         return (one | {f"confl_{cause}": 0 for cause in causes} for one in self.databases())
+
+    def _log_counters(self) -> LogCounters:
+        return LogCounters() if self._database.storage is None else self._database.storage.counters
+
+    def _reset_time(self, target: str) -> datetime:
+        return datetime.fromtimestamp(self._statistics.shared_reset_at[target], UTC)
+
+    def reset_shared(self, target: str) -> str:
+        """``pg_stat_reset_shared``."""
+        self._session.require_superuser("reset statistics")
+        if target not in self._statistics.shared_reset_at:
+            raise DataError(f'unrecognized reset target: "{target}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        self._statistics.shared_reset_at[target] = time()
+        if target == "wal":
+            self._log_counters().reset_writes()
+        elif target == "bgwriter":
+            self._log_counters().reset_checkpoints()
+        return ""
+
+    def archiver(self) -> Rows:
+        """``pg_stat_archiver``. No log file is ever archived."""
+        yield {"archived_count": 0, "failed_count": 0, "stats_reset": self._reset_time("archiver")}
+
+    def prefetches(self) -> Rows:
+        """``pg_stat_recovery_prefetch``. Recovery prefetches no blocks."""
+        counters = "prefetch hit skip_init skip_new skip_fpw skip_rep wal_distance block_distance io_depth"
+        yield {**dict.fromkeys(counters.split(), 0), "stats_reset": self._reset_time("recovery_prefetch")}
+
+    def checkpoints(self) -> Rows:
+        """``pg_stat_bgwriter``. Checkpoints have no fixed interval, and PostgreSQL's buffers do not exist."""
+        counters = self._log_counters()
+        yield {
+            **{f"buffers_{use}": 0 for use in ("checkpoint", "clean", "backend", "backend_fsync", "alloc")},
+            "maxwritten_clean": 0,
+            "checkpoints_timed": 0,
+            "checkpoints_req": counters.checkpoints,
+            "checkpoint_write_time": float(round(counters.checkpoint_write_s * 1000)),
+            "checkpoint_sync_time": float(round(counters.checkpoint_sync_s * 1000)),
+            "stats_reset": self._reset_time("bgwriter"),
+        }
+
+    def log_writes(self) -> Rows:
+        """``pg_stat_wal``. Each record is one write. The times are 0, because ``track_wal_io_timing`` is off."""
+        counters = self._log_counters()
+        yield {
+            "wal_records": counters.records,
+            "wal_fpi": 0,
+            "wal_bytes": Decimal(counters.record_bytes),
+            "wal_buffers_full": 0,
+            "wal_write": counters.records,
+            "wal_sync": counters.syncs,
+            "wal_write_time": 0.0,
+            "wal_sync_time": 0.0,
+            "stats_reset": self._reset_time("wal"),
+        }
 
     def conflicts_of(self, table_id: int) -> int:
         """The number of conflicts on a table that the node's sessions lost."""
