@@ -1,13 +1,14 @@
-"""Advisory lock and notification functions, which :mod:`exdbsql.session.locking.coordination` implements."""
+"""Functions on advisory locks, notifications and IDs, which :mod:`exdbsql.session.locking.coordination` implements."""
 
 from collections.abc import Iterator
 from itertools import product
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
 from exdbsql.schema.base.jenkins_hash import hash_text, hash_text_extended
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, XID, SqlType
 
 VOID: Final = TEXT
 """A function without a result returns an empty string."""
@@ -29,6 +30,21 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType, *call: obje
     return Function(name, args, result, f"{name}(txn.given_values.locker, txn{slots})", names=((name, run),), **more)
 
 
+def ask_ids(transaction: Any, method: str, *values: int) -> Any:
+    """Call a method of :class:`~exdbsql.session.transactions.session_ids.SessionIds`."""
+    session = None if transaction is None else transaction.given_values.locker
+    if session is None:
+        raise NotSupportedError("transaction IDs outside a session are not supported")
+    return session.ask_ids(transaction, method, *values)
+
+
+def _id_age(transaction: Any, short_id: int) -> int:
+    if short_id < FIRST_NORMAL_ID:
+        return 2**31 - 1
+    upcoming: int = ask_ids(transaction, "upcoming")
+    return (upcoming - short_id + 2**31) % 2**32 - 2**31
+
+
 def _functions() -> Iterator[Function]:
     for key, shared in product(((BIGINT,), (INTEGER, INTEGER)), (False, True)):
         suffix = "_shared" if shared else ""
@@ -37,6 +53,7 @@ def _functions() -> Iterator[Function]:
             name = f"pg_{'' if waits else 'try_'}advisory_{'' if for_session else 'xact_'}lock{suffix}"
             yield _function(name, key, VOID if waits else BOOLEAN, "advisory_lock", shared, for_session, waits)
     yield _function("pg_advisory_unlock_all", (), VOID, "advisory_unlock_all")
+    yield Function("age", (XID,), INTEGER, "id_age(txn, {0})", names=(("id_age", _id_age),), volatility="stable")
     yield Function("hashtext", (TEXT,), INTEGER, "hash_text({0})", names=(("hash_text", hash_text),))
     yield Function(
         "hashtextextended", (TEXT, BIGINT), BIGINT, "hash_64({0}, {1})", names=(("hash_64", hash_text_extended),)

@@ -46,6 +46,8 @@ _SPECIAL_FORMS: Final = (
     Signature("statement_timestamp", (), TIMESTAMPTZ.name, volatility="s"),
     *(Signature(name, (), "name", volatility="s") for name in ("current_user", "session_user")),
     Signature("pg_typeof", (_ANY,), "regtype", volatility="s", strict=False),
+    Signature("merge_action", (), "text", volatility="v"),
+    Signature("satisfies_hash_partition", ("oid", "integer", "integer", _ANY), "boolean", strict=False, variadic=True),
     Signature("to_json", ("anyelement",), "json", volatility="s"),
     Signature("to_jsonb", ("anyelement",), "jsonb", volatility="s"),
     Signature("concat", (_ANY,), "text", volatility="s", strict=False, variadic=True),

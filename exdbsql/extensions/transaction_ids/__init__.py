@@ -12,7 +12,6 @@ MANIFEST: Final = Manifest(
     types=("pg_snapshot", "txid_snapshot"),
     functions=(
         *(
-            "age",
             "xid",
             "pg_current_xact_id",
             "pg_current_xact_id_if_assigned",

@@ -3,23 +3,12 @@
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
+from exdbsql.engine.query.functions.coordination_functions import ask_ids
 from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
 from exdbsql.extensions.transaction_ids.types import read_snapshot, snapshot_text
-from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, XID, XID8, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, TEXT, XID, XID8, SqlType
 from exdbsql.schema.values.typed_value import CanonicalText
-
-_HALF: Final = 2**31
-
-
-def _ask(transaction: Any, method: str, *values: int) -> Any:
-    """Call a method of :class:`~exdbsql.session.transactions.session_ids.SessionIds`."""
-    session = None if transaction is None else transaction.given_values.locker
-    if session is None:
-        raise NotSupportedError("transaction IDs outside a session are not supported")
-    return session.ask_ids(transaction, method, *values)
 
 
 def _of_session(
@@ -34,25 +23,18 @@ def _is_visible(transaction_id: int, snapshot: CanonicalText) -> bool:
     return transaction_id % 2**64 < xmax and transaction_id not in running
 
 
-def _age(transaction: Any, short_id: int) -> int:
-    if short_id < FIRST_NORMAL_ID:
-        return _HALF - 1
-    upcoming: int = _ask(transaction, "upcoming")
-    return (upcoming - short_id + _HALF) % (2 * _HALF) - _HALF
-
-
 def _family(prefix: str, current: str, status: str, id_type: SqlType) -> Iterator[Function]:
     snapshot, listing = SqlType(f"{prefix}_snapshot"), f"{prefix}_snapshot_xip"
-    yield _of_session(current, (), id_type, lambda txn: _ask(txn, "current"))
-    yield _of_session(f"{current}_if_assigned", (), id_type, lambda txn: _ask(txn, "if_assigned"), nullable=True)
+    yield _of_session(current, (), id_type, lambda txn: ask_ids(txn, "current"))
+    yield _of_session(f"{current}_if_assigned", (), id_type, lambda txn: ask_ids(txn, "if_assigned"), nullable=True)
     yield _of_session(
-        status, (id_type,), TEXT, lambda txn, one: _ask(txn, "status", one), nullable=True, volatility="volatile"
+        status, (id_type,), TEXT, lambda txn, one: ask_ids(txn, "status", one), nullable=True, volatility="volatile"
     )
     yield _of_session(
         f"{prefix}_current_snapshot",
         (),
         snapshot,
-        lambda txn: CanonicalText(snapshot.name, snapshot_text(*_ask(txn, "snapshot"))),
+        lambda txn: CanonicalText(snapshot.name, snapshot_text(*ask_ids(txn, "snapshot"))),
     )
     yield Function.by(f"{prefix}_snapshot_xmin", (snapshot,), id_type, lambda one: read_snapshot(one.text)[0])
     yield Function.by(f"{prefix}_snapshot_xmax", (snapshot,), id_type, lambda one: read_snapshot(one.text)[1])
@@ -67,6 +49,5 @@ MODULE: Final = Module(
         *_family("pg", "pg_current_xact_id", "pg_xact_status", XID8),
         *_family("txid", "txid_current", "txid_status", BIGINT),
         Function("xid", (XID8,), XID, "({0} & 0xFFFFFFFF)"),
-        _of_session("age", (XID,), INTEGER, _age),
     ],
 )

@@ -13,7 +13,7 @@ from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.domains import FIELD_CHECK
+from exdbsql.schema.model.domains import ELEMENT_CHECK, FIELD_CHECK
 
 DOCS = Path(__file__).parents[3] / "docs"
 DOCUMENT = (DOCS / "sql.md").read_text(encoding="utf-8")
@@ -21,7 +21,18 @@ FUNCTION_PAGE = (DOCS / "functions.md").read_text(encoding="utf-8")
 LISTED = set(
     re.findall(r"`(\w+)`", FUNCTION_PAGE.partition("<!-- functions -->")[2].partition("<!-- end of functions -->")[0])
 )
-WRITTEN_OTHERWISE = {FIELD_CHECK, "overlaps", "coalesce", "nullif", "greatest", "least", "grouping", "position", "date"}
+WRITTEN_OTHERWISE = {
+    ELEMENT_CHECK,
+    FIELD_CHECK,
+    "overlaps",
+    "coalesce",
+    "nullif",
+    "greatest",
+    "least",
+    "grouping",
+    "position",
+    "date",
+}
 """What has a syntax of its own, though the engine has it as a function."""
 
 

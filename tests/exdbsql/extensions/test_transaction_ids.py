@@ -50,6 +50,7 @@ def test_an_id_lasts_for_its_transaction(con, modes, end, status):
     assert value(con, f"{end}; SELECT txid_status({own})") == status
     assert value(con, "SELECT txid_current()") == own + 1
     assert value(con, f"SELECT txid_status({own + 1})") == "committed"
+    assert value(con, f"SELECT age('{own}'::xid)") == 2
 
 
 def test_an_id_leads_to_the_locks_of_its_transaction(database, con):
