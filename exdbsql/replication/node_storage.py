@@ -104,7 +104,6 @@ class NodeStorage:
         self.is_starting = True
         self.is_cut_off: Callable[[], bool] = bool
         self._node_id = node_id
-        self.folder = folder.absolute()
         self._log = reader or WriteAheadLog(folder, NODE_FORMAT)
         self.counters = self._log.counters
         self.engine = Engine(Dictionary(), memory_limit=memory_limit, debug=debug, settings=settings)
@@ -153,7 +152,7 @@ class NodeStorage:
     @property
     def folder(self) -> Path:
         """The data directory."""
-        return self._log.folder
+        return self._log.folder.absolute()
 
     @property
     def has_log(self) -> bool:
