@@ -16,7 +16,7 @@ from exdbsql.engine.query.definitions.code_privileges import index_requirements
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
-from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated
+from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated, uses_large_objects
 from exdbsql.engine.query.rules import is_enabled, optimise
 from exdbsql.engine.query.rules.common import Part
 from exdbsql.engine.query.rules.invariants import checked, needs_check
@@ -33,7 +33,7 @@ from exdbsql.schema.syntax import nodes as syntax
 def bind_statement(tree: syntax.Statement, context: StatementContext, statistics: DatabaseStatistics) -> BoundStatement:
     """The bound and optimised statement. Raises RecursionError if it is nested too deeply; see `nesting.deeply`."""
     if isinstance(tree, syntax.ProcedureCall):
-        return _procedure_call(tree.call, context)
+        return _noting_large_objects(_procedure_call(tree.call, context))
     parts = [cte.statement for cte in tree.with_.tables] if tree.with_ else []
     if isinstance(tree, syntax.Query) and not any(isinstance(part, syntax.Change) for part in parts):
         results = () if context.variables is None else context.variables.results
@@ -48,7 +48,11 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, statistics
         bound = replace(bound, reads_statement_start=True)
     if context.is_isolated:
         require_isolated(evaluated_parts(bound))
-    return bound
+    return _noting_large_objects(bound)
+
+
+def _noting_large_objects(bound: BoundStatement) -> BoundStatement:
+    return replace(bound, uses_large_objects=True) if uses_large_objects(evaluated_parts(bound)) else bound
 
 
 def result_columns(tree: syntax.Statement, context: StatementContext) -> tuple[OutputColumn, ...] | None:

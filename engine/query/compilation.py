@@ -28,7 +28,6 @@ from exdbsql.engine.query.ir.volatility import (
     called_routines,
     evaluated_parts,
     has_effects,
-    uses_large_objects,
     volatile_functions,
 )
 from exdbsql.engine.query.lazy import Lazy
@@ -122,7 +121,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         call, stream = variants.call, fast_path(_stream_of_variants, variants, bound, database)
         read = fast_path(_read_of_variants, variants, placeholders, context.slots, count, database)
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
-    uses_objects = uses_large_objects(bound)
+    uses_objects = bound.uses_large_objects
     calls_volatile = uses_objects or any(routine.volatility == "volatile" for routine in routines)
     returns_rows = bound.query is not None or bound.columns
     is_query = bound.kind == "select" and not bound.changes

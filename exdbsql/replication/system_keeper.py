@@ -28,7 +28,7 @@ _IDLE_POLLS: Final = 20
 
 
 class SystemKeeper:
-    """Its thread runs only while IDs are in use or a sweep is due.
+    """Maintains the system tables for one node. Its thread runs only while IDs are in use or a sweep is due.
 
     Attributes:
         live: the tokens of this process's open transactions. A session removes its token without a lock.
@@ -96,8 +96,8 @@ class SystemKeeper:
         if self._replication is None:  # The database may come from the backup of a cluster.
             return others
         node, now = self._replication.node, monotonic()
-        is_judge = others and node.cluster_state().leader == node.node_id
-        offline = others - {one.node_id for one in node.active_nodes()} if is_judge else ()
+        is_leader = others and node.cluster_state().leader == node.node_id
+        offline = others - {one.node_id for one in node.active_nodes()} if is_leader else ()
         since = self._offline_since = {one: self._offline_since.get(one, now) for one in offline}
         return {one for one, time in since.items() if now - time >= OFFLINE_S}
 

@@ -1,7 +1,6 @@
 """What each folder of :mod:`exdbsql.extensions` provides, so that its modules can be loaded on first use."""
 
 import pkgutil
-import sys
 from dataclasses import dataclass
 from functools import cache
 from importlib import import_module
@@ -80,11 +79,6 @@ def _listings(field: Field) -> dict[str, tuple[Manifest, ...]]:
     for one in manifests():
         found |= {name: (*found.get(name, ()), one) for name in getattr(one, field)}
     return found
-
-
-def has_loaded_functions(folder: str) -> bool:
-    """Return False if no plan of this process can call a function of a folder."""
-    return f"{_PACKAGE}.{folder}.functions" in sys.modules
 
 
 def install_hint(manifest: Manifest) -> str:

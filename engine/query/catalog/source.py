@@ -6,7 +6,7 @@ from functools import cached_property
 from typing import Any, Final, TypeVar
 
 from exdbsql.engine.query.catalog.directory import Trait, directory_of
-from exdbsql.engine.query.functions.registry import REGISTRY, Entries, folder_of
+from exdbsql.engine.query.functions.registry import REGISTRY, Entries
 from exdbsql.schema.base.manifests import Manifest, manifests
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, is_temporary_name, split_name
 from exdbsql.schema.model.extensions import Extension
@@ -217,10 +217,6 @@ class CatalogSource(ABC):
     def entries(self) -> list[tuple[str, Entries]]:
         """The functions, operators and casts of `folders`, with their schemas."""
         return [(schema, REGISTRY.of(folder) if folder else REGISTRY) for folder, schema in self.folders.items()]
-
-    def type_schema(self, t: SqlType) -> str:
-        """The schema of a type that is not user-defined."""
-        return self.folders.get(folder_of(t), "pg_catalog")
 
     @cached_property
     def triggers(self) -> list[Trigger]:

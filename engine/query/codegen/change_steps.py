@@ -50,7 +50,7 @@ def conflict_mode(conflict: OnConflict, store: TableStore) -> int:
 
 
 def calls_volatile(value: object) -> bool:
-    """Whether plans or expressions call a volatile routine."""
+    """Whether plans or expressions call a volatile routine, or a function on large objects."""
     return uses_large_objects(value) or any(routine.volatility == "volatile" for routine in called_routines(value))
 
 
@@ -72,12 +72,12 @@ def has_before_triggers(change: Change, event: str = "") -> bool:
 
 def is_observed(bound: BoundStatement, catalog: Catalog) -> bool:
     """Whether a routine or another part can see or change rows in between. Each row is then written before the next."""
-    if may_change_a_row_twice(bound) or any(map(has_before_triggers, bound.changes)):
+    if bound.uses_large_objects or may_change_a_row_twice(bound) or any(map(has_before_triggers, bound.changes)):
         return True
     if bound.is_batch:  # COPY must know the line at which a routine fails.
         return bound.has_triggers or any(called_routines(evaluated_parts(bound)))
     if not catalog.dictionary.routines:
-        return uses_large_objects(bound)
+        return False
     # Any routine may call a volatile one. That matters once a row is written, or was read in order to be replaced.
     if all(isinstance(change, Insert) and change.conflict is None for change in bound.changes):
         exposed = as_tuple(tuple((change.returning, change.row) for change in bound.changes))

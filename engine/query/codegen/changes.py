@@ -11,8 +11,6 @@ from collections.abc import Sequence
 
 from exdbsql.engine.query.codegen import change_steps as steps
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
-from exdbsql.engine.query.codegen.part_order import parts_in_order
-from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.row_checks import partition_check, row_checks, write_checks
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
@@ -37,8 +35,8 @@ from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS
 from exdbsql.engine.txn.writes.statement import Target
 
 
-class StatementCompiler:
-    """Compiles a statement with its common tables.
+class StatementState:
+    """What the changes of one statement share while they are compiled.
 
     Attributes:
         is_observed: see :func:`.change_steps.is_observed`.
@@ -54,52 +52,15 @@ class StatementCompiler:
         self.in_batches = steps.inserts_in_batches(bound, is_observed=self.is_observed)
         self.has_state |= self.in_batches and steps.references_itself(changes[0].row.table)
 
-    def compile(self) -> str:
-        """Add the statement's lines, and return the variable of its result."""
-        module, bound, frame = self.module, self.bound, self.module.root
-        if self.is_observed or steps.reads_after_writes(bound):
-            use_statement_reads(module, bound)
-        compilers = {id(change): self._compiler(change) for change in bound.changes}
-        if bound.change is not None:
-            compilers[id(bound.change)].begin()
-        result = ""
-        for number, part in parts_in_order(bound, frees_keys_first=not self.is_observed):
-            if number is None and isinstance(part, Plan):
-                result = frame.assign("result", self.rows.rows(part, frame))
-            elif number is None:
-                result = compilers[id(part)].run()
-            elif isinstance(part, Plan):
-                self.rows.define_common_table(number, part)
-            else:
-                compilers[id(part)].begin()
-                module.common_tables[number] = compilers[id(part)].run()
-        if self.has_state:
-            frame.lines[:] = self._with_state([*frame.lines, "statement.finish()"])
-        frame.lines += ["if txn.takes_locks or txn.bytes_bound:", "    txn.end_statement()"]
-        return result
-
-    def _compiler(self, change: Change) -> "ChangeCompiler":
-        if change.row.table.partition_key is None:
-            return ChangeCompiler(self, change)
-        from exdbsql.engine.query.codegen.partition_changes import PartitionChangeCompiler  # It imports this module.
-
-        return PartitionChangeCompiler(self, change)
-
-    def _with_state(self, lines: list[str]) -> list[str]:
-        bound, bind = self.bound, self.module.bind
-        if not (self.is_observed or bound.has_triggers):
-            return ["statement = Statement(txn)", *lines]
-        reached = [one for change in bound.changes if change.row.firing for one in change.row.firing.reached]
-        relations = {one.table.name: compile_triggers(one, self.module.database) for one in reached}
-        names = bind("names", tuple(change.row.table.name for change in bound.changes))
-        triggers = bind("reached", relations) if bound.has_triggers else None
-        return [f"with Statement(txn, {triggers}, {names}) as statement:", *indented(lines)]
+    def calls_volatile(self, parts: object) -> bool:
+        """Whether parts of the statement call a volatile routine. Only those of an observed statement can."""
+        return self.is_observed and steps.calls_volatile(parts)
 
 
 class ChangeCompiler:
     """Compiles one change to a loop. Its variables ``key``, ``old`` and ``row`` describe the current row."""
 
-    def __init__(self, statement: StatementCompiler, change: Change) -> None:
+    def __init__(self, statement: StatementState, change: Change) -> None:
         module, firing = statement.module, change.row.firing
         self.statement, self.change = statement, change
         self.module, self.rows, self.frame = module, statement.rows, module.root
@@ -132,7 +93,7 @@ class ChangeCompiler:
             return uses_sequences(as_tuple((change.conflict, change.returning)))
         conditions = tuple(when.condition for when in change.whens) if isinstance(change, Merge) else ()
         search = change.source, queries, conditions
-        return self.statement.is_observed and steps.calls_volatile(search) and differs_per_row(search)
+        return self.statement.calls_volatile(search) and differs_per_row(search)
 
     def begin(self) -> None:
         """Emit the BEFORE STATEMENT triggers."""
@@ -148,7 +109,8 @@ class ChangeCompiler:
         if isinstance(change, Insert):
             lines = self._insert(change)
         else:
-            found = TargetRows(self.rows.streams, change, on_demand=self.on_demand)
+            volatile = self.statement.calls_volatile(as_tuple(change))
+            found = TargetRows(self.rows.streams, change, on_demand=self.on_demand, is_volatile=volatile)
             lines = self._merge(change, found) if isinstance(change, Merge) else self._update_or_delete(change, found)
         self.frame.lines += [
             f"{self.result} = {'[]' if change.returning else 0}",
@@ -231,7 +193,7 @@ class ChangeCompiler:
         if (
             self.on_demand
             or steps.has_before_triggers(self.change, "INSERT")
-            or steps.calls_volatile((self.change.row.checks, as_tuple(self.change.row)))
+            or self.statement.calls_volatile((self.change.row.checks, as_tuple(self.change.row)))
         ):
             locking = self._searching("lock_proposed", conflict, f"(row,), {mode}")
             body = [*accepting, "if txn.takes_locks:", f"    (row,) = {locking}", *body]

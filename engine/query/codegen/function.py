@@ -10,14 +10,14 @@ from itertools import chain
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.query.codegen.changes import StatementCompiler
+from exdbsql.engine.query.codegen.change_statements import StatementCompiler
 from exdbsql.engine.query.codegen.disk_reads import expect_disk, scanned_stores, switch_lines
 from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.statements import BoundStatement
-from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, locks_rows, uses_large_objects
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, locks_rows
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.engine.txn.statement_start import with_statement_start
 from exdbsql.schema.base.decimal_context import NumericContext
@@ -47,7 +47,7 @@ def compile_statement(
     routines = list(called_routines(evaluated_parts(bound))) if database.dictionary.routines else []
     # Any routine may call a volatile one, and so move the snapshot under a statement that writes or locks.
     acts = bool(routines and (bound.changes or locks_rows(evaluated_parts(bound))))
-    acts = acts or uses_large_objects(bound)
+    acts = acts or bound.uses_large_objects
     needs_start = acts or any(routine.volatility == "volatile" for routine in routines)
     if needs_start or bound.reads_statement_start:
         use_statement_reads(module, bound)

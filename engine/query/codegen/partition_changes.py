@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from exdbsql.engine.query.codegen.change_steps import assigned_columns
-from exdbsql.engine.query.codegen.changes import ChangeCompiler, StatementCompiler
+from exdbsql.engine.query.codegen.changes import ChangeCompiler, StatementState
 from exdbsql.engine.query.codegen.row_checks import generated_columns
 from exdbsql.engine.query.ir.statements import Change, Insert, OnConflict, Update
 from exdbsql.engine.txn.writes.partitions import PartitionWriter, routing_of
@@ -24,7 +24,7 @@ _ROWS: Final = {"INSERT": "row", "UPDATE": "key, old, row", "DELETE": "key, old"
 class PartitionChangeCompiler(ChangeCompiler):
     """Compiles one change. The variable ``key`` is a `LeafKey`."""
 
-    def __init__(self, statement: StatementCompiler, change: Change) -> None:
+    def __init__(self, statement: StatementState, change: Change) -> None:
         super().__init__(statement, change)
         table, firing, catalog = change.row.table, change.row.firing, self.module.database
         keeps_leaf = isinstance(change, Update) and not (

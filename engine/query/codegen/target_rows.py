@@ -7,14 +7,14 @@ from dataclasses import replace
 from itertools import chain
 
 from exdbsql.engine.partitions.tree import tree_of
-from exdbsql.engine.query.codegen.change_steps import calls_volatile, has_one_row
+from exdbsql.engine.query.codegen.change_steps import has_one_row
 from exdbsql.engine.query.codegen.harmless import is_column, is_harmless
 from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame, indented, nested_loops
 from exdbsql.engine.query.codegen.recheck import recheck
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.ir.plan import Join, Scan, provided_rels, walk
-from exdbsql.engine.query.ir.statements import Delete, Merge, Update, as_tuple
+from exdbsql.engine.query.ir.statements import Delete, Merge, Update
 from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.engine.txn.writes.partitions import lock_in_leaves
 from exdbsql.schema.base.lock_modes import REPLACED, UPDATED
@@ -23,12 +23,17 @@ from exdbsql.schema.base.lock_modes import REPLACED, UPDATED
 class TargetRows:
     """Adds the steps of one change to the function. With `on_demand`, a row is found after the previous one is written.
 
+    `is_volatile` means that the change calls a volatile routine.
+
     Attributes:
         loop: the head of the loop over the items.
         key, old: the source of the target row's key, and of that row, within the loop.
     """
 
-    def __init__(self, streams: StreamCompiler, change: Update | Delete | Merge, *, on_demand: bool) -> None:
+    def __init__(
+        self, streams: StreamCompiler, change: Update | Delete | Merge, *, on_demand: bool, is_volatile: bool
+    ) -> None:
+        self._is_volatile = is_volatile
         self._streams, self._module, self._change, self._on_demand = streams, streams.module, change, on_demand
         frame = self._frame = streams.module.root
         if not isinstance(change, Merge):
@@ -91,7 +96,7 @@ class TargetRows:
                 module.bind("tree", tree_of(module.database, scan.table)),
             )
         call = f"{function}(txn, {table}, found, {keys}, {self._mode(scan)}, {module.reader}.snapshot, recheck)"
-        if not has_one_row(change.source) and (self._on_demand or calls_volatile(as_tuple(change))):
+        if not has_one_row(change.source) and (self._on_demand or self._is_volatile):
             call = f"in_batches(lambda found: {call}, found, {not self._on_demand})"
         if isinstance(change, Merge) and isinstance(join := change.source, Join) and join.kind == "full":
             return [

@@ -217,6 +217,7 @@ class BoundStatement:
     tables: tuple[tuple[int, Plan | Change], ...] = ()
     reads_statement_start: bool = False
     is_batch: bool = False
+    uses_large_objects: bool = False
 
     @property
     def changes(self) -> list[Change]:

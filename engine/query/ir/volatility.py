@@ -31,7 +31,6 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.statements import BoundStatement, as_tuple
-from exdbsql.schema.base.manifests import has_loaded_functions
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.system_tables import LARGE_OBJECT_FUNCTIONS
@@ -112,10 +111,7 @@ def called_routines(value: Any) -> Iterator[Routine]:
 
 def uses_large_objects(value: Any) -> bool:
     """Whether a function on large objects is called. Like a volatile routine, it may write and move the snapshot."""
-    if not has_loaded_functions("large_objects"):  # The search would add some percent to all planning.
-        return False
-    items = walk(evaluated_parts(value) if isinstance(value, BoundStatement) else value)
-    return any(type(item) is Call and item.name in LARGE_OBJECT_FUNCTIONS for item in items)
+    return not LARGE_OBJECT_FUNCTIONS.isdisjoint([item.name for item in walk(value) if type(item) is Call])
 
 
 def _is_volatile_routine(item: object) -> bool:

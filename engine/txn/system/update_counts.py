@@ -33,12 +33,12 @@ def is_counted(database: EngineState, store: TableStore) -> bool:
 
 
 def _key_types(store: TableStore) -> str:
-    """After DDL has changed these, the store cannot look up an earlier key."""
+    """The types of the primary key. They are part of a count's key, so that DDL on them makes the count stale."""
     return ",".join(store.definition.columns[at].type.name for at in store.definition.key_positions)
 
 
 def _count_key(store: TableStore, key: Key, row: Row) -> Key:
-    """Equal keys may be packed differently, as 1 and 1.0 are, so the row decides."""
+    """The key of a row's count. It uses the stored row, because equal keys such as 1 and 1.0 are packed differently."""
     return store.definition.id, pack([_key_types(store), key if store.key_of is None else store.key_of(row)])
 
 

@@ -120,7 +120,7 @@ class PartitionWriter:
         return self.before_insert(new)
 
     def before_delete(self, key: LeafKey, old: Row) -> Row | None:
-        """Go to the leaf of a row."""
+        """Set `leaf` to that of a row, and fire its BEFORE DELETE triggers."""
         self.leaf = self._routing.tree.leaves[key[0]]
         return self._before_row("DELETE", key[1], old, None) if self._routing.is_observed else old
 
@@ -233,7 +233,7 @@ class PartitionWriter:
                 yield in_root(leaf, row)
 
     def find_conflict(self, arbiters: Arbiters, row: Row) -> tuple[LeafKey, Row | None]:
-        """Go to the leaf of a proposed row, and return the conflicting row with its key."""
+        """Set `leaf` to that of a proposed row, and return the conflicting row with its key."""
         self.leaf = leaf = self._routing.tree.route(row)
         key, old = find_conflict(self._txn, leaf.store, arbiters[leaf.number], _in_leaf(leaf, row))
         return (leaf.number, key), old and in_root(leaf, old)

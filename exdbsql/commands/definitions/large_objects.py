@@ -1,4 +1,4 @@
-"""The effect of utility statements on large objects. It is a change of rows, and no DDL."""
+"""The effect of utility statements on large objects. They change rows and not the dictionary."""
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace

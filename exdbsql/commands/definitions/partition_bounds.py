@@ -30,7 +30,7 @@ def with_constant_bound(session: CommandSession, statement: DdlStatement) -> Ddl
 
 
 def _evaluated(session: CommandSession, name: str, bound: Bound) -> Bound:
-    from exdbsql.schema.changes.partitions.bounds import check_form, with_values
+    from exdbsql.schema.changes.partitions.bounds import check_form, with_values  # Few programs need that package.
 
     if (parent := session.dictionary.tables.get(name)) is None:
         return bound

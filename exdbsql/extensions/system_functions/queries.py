@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import Any
 
+from exdbsql.engine.routines.inputs import Parameters
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -11,8 +12,6 @@ Rows = list[tuple[Any, ...]]
 
 def query_rows(sql: str, types: Sequence[SqlType], transaction: Any, *values: object) -> Rows:
     """The rows of a query whose parameters have these types."""
-    from exdbsql.engine.routines.inputs import Parameters  # It imports the registry, which may import this module.
-
     host, rows = transaction and transaction.given_values.host, Rows()
     if host is None:
         raise NotSupportedError("system information is not available in this context")
