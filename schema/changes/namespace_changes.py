@@ -69,7 +69,7 @@ def _rename_schema(dictionary: "Dictionary", statement: ddl.AlterSchema) -> "Dic
     dictionary.access.require_owner(statement.role, require_schema(dictionary, statement.name))
     _require_new_schema(dictionary, statement.new_name, statement.role)
     made = _with_schemas_renamed(dictionary, {statement.name: statement.new_name}, {})
-    return with_renamed_constants(made, statement.name, statement.new_name)
+    return with_renamed_constants(made, statement.name, statement.new_name) if statement.keeps_oids else made
 
 
 def _in_schema(schema: str, name: str) -> str:

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.model.parts import with_entries
@@ -19,7 +18,6 @@ if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
 
-@overridable
 def with_renamed_constants(dictionary: "Dictionary", schema: str, new_name: str) -> "Dictionary":
     """Both names are stored names. As in PostgreSQL, a constant holds the schema itself and not its name."""
 

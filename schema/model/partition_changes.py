@@ -73,7 +73,7 @@ def relied_on_tables(before: "Dictionary", after: "Dictionary", part: str, key: 
     the tree in which it has found the referenced rows.
     """
     if part == "tables" and key in after.tables:
-        yield from _newly_referenced(after, before.tables.get(key), after.tables[key])
+        yield from referenced_trees(after, after.tables[key], before.tables.get(key))
     has_moved = part == "tables" and _place(before, before.tables.get(key)) != _place(after, after.tables.get(key))
     for dictionary in (before, after) if part in ("tables", "indexes", "triggers") else ():
         name = dictionary.indexes[key].table if part == "indexes" and key in dictionary.indexes else key
@@ -86,7 +86,8 @@ def relied_on_tables(before: "Dictionary", after: "Dictionary", part: str, key: 
             yield from (one.name for one in ancestors)
 
 
-def _newly_referenced(after: "Dictionary", old: Table | None, new: Table) -> Iterator[str]:
+def referenced_trees(after: "Dictionary", new: Table, old: Table | None = None) -> Iterator[str]:
+    """The tables of the trees that a table references, except through the foreign keys that `old` has too."""
     for key in new.foreign_keys:
         parent = after.tables[key.parent]
         if parent.partition_key is not None and (old is None or key not in old.foreign_keys):

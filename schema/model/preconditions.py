@@ -25,7 +25,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_from_wire, key_to_wire, value_to_wire
 from exdbsql.schema.model.lookups import Term
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
-from exdbsql.schema.model.partition_changes import PARTITIONED, relied_on_tables
+from exdbsql.schema.model.partition_changes import PARTITIONED, referenced_trees, relied_on_tables
 from exdbsql.schema.model.partition_tree import partitions_of
 from exdbsql.schema.model.parts import value_of
 from exdbsql.schema.model.routines import Routine
@@ -127,7 +127,10 @@ def preconditions_of(
     relations: Iterable[str],
 ) -> Preconditions:
     """The preconditions of `changes`, each of which is a part, a key, the old value and the new value."""
+    relations = list(relations)
     needed: list[Term] = [(part, name) for name in relations for part in ("tables", "sequences")]
+    for table in filter(None, map(before.tables.get, relations)):  # Converted values may reference other partitions.
+        needed += (("tree", name) for name in referenced_trees(before, table))
     dependents: dict[Term, frozenset[bytes]] = {}
     objects: list[ObjectKey] = []
     states = cache(partial(_state, before))

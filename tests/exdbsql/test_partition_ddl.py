@@ -165,3 +165,12 @@ def test_a_new_foreign_key_and_the_removal_of_its_rows_do_not_both_commit(pair, 
     assert run(first, slow) is None
     assert run(second, fast, "COMMIT") is None
     assert run(first, "COMMIT") == "23503"
+
+
+def test_a_converted_value_cannot_reference_a_detached_partition(pair):
+    first, second = pair
+    keys = "ALTER TABLE p ADD UNIQUE (k)", "ALTER TABLE loose ADD FOREIGN KEY (k) REFERENCES p (k)"
+    assert run(first, *keys, "INSERT INTO p VALUES (1)", "INSERT INTO loose DEFAULT VALUES", "COMMIT") is None
+    assert run(first, "ALTER TABLE loose ALTER k TYPE int USING 1") is None
+    assert run(second, DETACH, "COMMIT") is None
+    assert run(first, "COMMIT") == "23503"

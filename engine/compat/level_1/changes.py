@@ -18,7 +18,6 @@ from exdbsql.schema.changes import (
     alter_identity,
     apply,
     enum_changes,
-    schema_constants,
     view_dependencies,
 )
 from exdbsql.schema.changes.other_relations import for_actual_kind
@@ -62,7 +61,6 @@ def _one_by_one(_: AnyFunction, actions: Iterable[AlterAction]) -> list[tuple[Al
     alter_changes.without_sequence_defaults,
     alter_identity.with_sequence_type,
     enum_changes.with_renamed_literals,
-    schema_constants.with_renamed_constants,
 )
 def _unchanged(_: AnyFunction, dictionary: Dictionary, *arguments: Any, **options: Any) -> Dictionary:
     return dictionary
