@@ -10,5 +10,8 @@ release reached: the same definitions, the same rows, or an error. This version 
 - `rules` assembles them. A stored definition that no longer binds is also bound with them, and so is a start-up
   schema that level 1 accepts.
 
+Nodes of level 2 log the result of DDL, and can be members beside this version. `level_2.gate` finds the definitions
+that they cannot use, and `level_2.clients` hides those from their clients.
+
 This package may import `schema` and all of `engine`. Only the modules that pyproject.toml lists may import it.
 """

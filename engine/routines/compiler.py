@@ -116,6 +116,12 @@ def validate_routine(routine: Routine, names: Names, statement: str = "") -> Non
     if routine.language == "sql":
         validate_sql(routine, names, statement)
         return
+    with positions_in(statement, routine.body):
+        parse_routine(routine, names, check_syntax)
+
+
+def parse_routine(routine: Routine, names: Names, check: Callable[[str], None]) -> nodes.Program:
+    """Parse a PL/pgSQL routine without a call. `check` gets each embedded statement."""
     declared = [routine_type(names.dictionary, text) for text in (routine.result, *(a.type for a in routine.arguments))]
     check_signature(routine, declared[0], declared[1:])
     result, *types = [
@@ -126,8 +132,7 @@ def validate_routine(routine: Routine, names: Names, statement: str = "") -> Non
     ]
     values = dict.fromkeys(_TRIGGER_VARIABLES) if result == TRIGGER else None
     heading = _Frame(routine, types, RECORD if result == TRIGGER else result, values).heading
-    with positions_in(statement, routine.body):
-        parse_body(routine.body, heading, DeclaredTypes(names), check_syntax)
+    return parse_body(routine.body, heading, DeclaredTypes(names), check)
 
 
 class _Frame:

@@ -21,7 +21,9 @@ from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack
 
 MAGIC: Final = b"exdbsql backup\n\0"
-VERSION: Final = 1
+VERSION: Final = 2
+LEVEL_2_VERSION: Final = 1
+"""The same layout without the definitions and rows of feature level 3, which its readers would skip or misread."""
 DIGEST_BYTES: Final = hashlib.sha256().digest_size
 REPLICATED: Final = -1
 """The section of the replicated rows. The section of a node's own rows is its ID."""
@@ -58,9 +60,9 @@ def info_from_bytes(data: bytes) -> BackupInfo:
     return BackupInfo(**{**fields, "created_at": datetime.fromisoformat(fields["created_at"])})
 
 
-def encode(records: Iterable[tuple[int, bytes]]) -> Iterator[bytes]:
+def encode(records: Iterable[tuple[int, bytes]], version: int = VERSION) -> Iterator[bytes]:
     """Turn (section, content) pairs into the bytes of a file."""
-    data = _HEADER.pack(MAGIC, VERSION)
+    data = _HEADER.pack(MAGIC, version)
     digest = hashlib.sha256(data)
     yield data
     for section, content in records:
@@ -145,9 +147,9 @@ class BackupFile:
         if not MAGIC.startswith(header[: len(MAGIC)]):
             hint = "To load a SQL script, use exdbsql shell -f."
             raise OperationalError(f"{self.path} is not an exdbsql backup", sqlstate=DATA_CORRUPTED, hint=hint)
-        if len(header) == _HEADER.size and (version := _HEADER.unpack(header)[1]) != VERSION:
+        if len(header) == _HEADER.size and (version := _HEADER.unpack(header)[1]) not in (LEVEL_2_VERSION, VERSION):
             raise NotSupportedError(
-                f"backup {self.path} has format {version}, but this version of exdbsql reads format {VERSION}"
+                f"backup {self.path} has format {version}, but this version of exdbsql reads formats 1 to {VERSION}"
             )
 
     def _checked_digest(self) -> bytes:

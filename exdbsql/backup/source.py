@@ -7,8 +7,18 @@ from contextlib import ExitStack, closing, suppress
 from datetime import UTC, datetime
 from typing import Any, Final
 
-from exdbsql.backup.file_format import MANIFEST, REPLICATED, Manifest, chunk_summary, encode, info_to_bytes
+from exdbsql.backup.file_format import (
+    LEVEL_2_VERSION,
+    MANIFEST,
+    REPLICATED,
+    VERSION,
+    Manifest,
+    chunk_summary,
+    encode,
+    info_to_bytes,
+)
 from exdbsql.backup.information import BackupInfo, ScheduleStatus, canceled
+from exdbsql.cluster.features import LEVEL_3_DDL
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
 from exdbsql.engine.mvcc.atomic import copy_of
@@ -77,7 +87,8 @@ class BackupSource:
                 snapshot.capture_node(self._replication)
             manifest = snapshot.manifest(self.schema if isinstance(self.schema, str) else self.schema.to_sql())
             yield info_to_bytes(manifest.info)
-            for piece in _in_pieces(encode(snapshot.records(manifest))):
+            has_level_3 = self._replication is None or self._replication.node.feature_level >= LEVEL_3_DDL
+            for piece in _in_pieces(encode(snapshot.records(manifest), VERSION if has_level_3 else LEVEL_2_VERSION)):
                 yield [piece, snapshot.rows_read]
 
 

@@ -17,6 +17,7 @@ import msgpack
 from exdbsql.auth.scram import MECHANISM
 from exdbsql.protocol import messages
 from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.types.codec import ALL_FORMS
 
 START_TLS: Final = ["starttls"]
 AUTHENTICATE: Final = ["authenticate", MECHANISM]
@@ -24,9 +25,9 @@ _MAX_ELEMENTS: Final = 64
 
 
 def hello(client: str, database: str | None, user: str | None, *, tls: bool, has_password: bool) -> list[Any]:
-    """The hello of a client that supports these messages. Without ``records``, a client gets row values as text."""
+    """The hello of a client that supports these messages. ``records`` tells which forms of values it reads."""
     kind, fields = messages.hello(client, database, user)
-    return [kind, {**fields, "tls": tls, "mechanisms": [MECHANISM], "has_password": has_password, "records": True}]
+    return [kind, {**fields, "tls": tls, "mechanisms": [MECHANISM], "has_password": has_password, "records": ALL_FORMS}]
 
 
 def check_hello(message: list[Any]) -> dict[str, Any]:

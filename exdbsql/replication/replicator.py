@@ -42,7 +42,6 @@ from exdbsql.replication.detachment import Detachment, KeptTables
 from exdbsql.replication.discarded_rows import DiscardedRows, saved_scripts
 from exdbsql.replication.in_doubt_reads import reads_to_wire
 from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
-from exdbsql.replication.level_3_forms import level_3_forms
 from exdbsql.replication.logged_sequences import LoggedSequences
 from exdbsql.replication.node_interface import Node
 from exdbsql.replication.node_local_writes import with_local_writes
@@ -62,17 +61,12 @@ from exdbsql.replication.state_machine import (
     with_notifications,
 )
 from exdbsql.replication.unshipped_rows import Receivers
-from exdbsql.schema.base.stored_names import without_prefixes
-from exdbsql.schema.changes.view_options import sets_write_options
 from exdbsql.schema.errors import (
     ClusterError,
     CommitOutcomeUnknownError,
     Error,
     NoQuorumError,
 )
-from exdbsql.schema.model.changed_objects import changed_tables
-from exdbsql.schema.model.optional_parts import described_entry
-from exdbsql.schema.model.parts import changed_optional_entries
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types import codec
 
@@ -522,18 +516,11 @@ class Replication:
         """The state machine learns of an activation only with the next entry, so the engine is told here."""
         if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
             self.prefer_level(ENTRY_INDEX_KEYS)
-        catalog = transaction.catalog
-        for _, table in () if catalog is None else changed_tables(catalog.base, catalog.dictionary):
-            if table is not None and table.has_parameters:
-                self.node.require_level(LEVEL_3_DDL, "the on_conflict or storage parameter of a table")
-            if table is not None and table.is_in_partition_tree:
-                self.node.require_level(LEVEL_3_DDL, "a partitioned table")
-        if catalog is not None and (entries := changed_optional_entries(catalog.base, catalog.dictionary)):
-            self.node.require_level(LEVEL_3_DDL, without_prefixes(described_entry(*entries[0])))
-        if catalog is not None and sets_write_options(catalog.base, catalog.dictionary):
-            self.node.require_level(LEVEL_3_DDL, "a check option or a default of a view")
-        for form in level_3_forms(catalog.base, catalog.dictionary) if catalog is not None else ():
-            self.node.require_level(LEVEL_3_DDL, without_prefixes(form))
+        if (catalog := transaction.catalog) is not None and self.node.feature_level < LEVEL_3_DDL:
+            from exdbsql.engine.compat.level_2.gate import newer_forms  # Only a cluster in an upgrade needs it.
+
+            for form in newer_forms(catalog.base, catalog.dictionary):
+                self.node.require_level(LEVEL_3_DDL, form)
         self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
 
     def prefer_level(self, level: int) -> None:

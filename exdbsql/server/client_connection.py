@@ -29,7 +29,7 @@ class ClientConnection(ScheduledConnection[Request]):
     _handler: RequestHandler
 
     def __init__(
-        self, scheduler: Scheduler, session: Session, frame_limit: int, greeting: dict[str, Any], *, has_records: bool
+        self, scheduler: Scheduler, session: Session, frame_limit: int, greeting: dict[str, Any], *, forms: int
     ) -> None:
         super().__init__(scheduler, session)
         self._reader = FrameReader(frame_limit)
@@ -37,7 +37,7 @@ class ClientConnection(ScheduledConnection[Request]):
         names = None if replication is None else commit_ids.new_session()
         self._welcome = {**greeting, "names": names, "database": session.database_name}
         self._handler = RequestHandler(self._executor, frame_limit, names, replication)
-        self._handler.has_records = has_records
+        self._handler.forms = forms
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Send the welcome."""

@@ -21,6 +21,7 @@ from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import notice_vanished
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.types.codec import ALL_FORMS, PLAIN_FORMS
 from exdbsql.server import postgresql_login
 from exdbsql.server.client_connection import ClientConnection
 from exdbsql.session.session import Session
@@ -235,5 +236,6 @@ class Login(asyncio.Protocol):
                 self._send(login_messages.sasl(step(login_messages.check_sasl((yield from self._receive())))))
             role = attempt.role
         session = self.open_session(hello.get("database"), role)
-        service, has_records = self.service, bool(hello.get("records"))
-        self.admit(ClientConnection(service, session, service.frame_limit, service.greeting(), has_records=has_records))
+        service, stated = self.service, hello.get("records")
+        forms = min(stated, ALL_FORMS) if isinstance(stated, int) and stated > 0 else PLAIN_FORMS
+        self.admit(ClientConnection(service, session, service.frame_limit, service.greeting(), forms=forms))

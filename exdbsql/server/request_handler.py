@@ -21,7 +21,6 @@ from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FAILED, LENGTH, NAMED, NOT_LOGGED, OK, pack_shape
 from exdbsql.protocol.remote_calls import serve_call
 from exdbsql.replication import commit_ids
-from exdbsql.replication.level_3_forms import dictionary_for_client
 from exdbsql.replication.replicator import Replication, goes_through_log
 from exdbsql.scheduling.executors import Executor
 from exdbsql.scheduling.loop_budget import QUICK_S
@@ -54,7 +53,7 @@ class RequestHandler:
     ) -> None:
         self.session, self._executor = executor.session, executor
         self.has_ended, executor.checks_types = False, True
-        self.has_records = True
+        self.forms = codec.ALL_FORMS
         """Whether the client can decode row values. Otherwise it gets their text."""
         self._names = names
         self._replication = replication
@@ -144,7 +143,7 @@ class RequestHandler:
                 alone = self._alone
                 state = session.transaction_state if self._replication is None else self._state()
                 body = codec.pack_for_client(
-                    (request_id, pack_shape(shape), count if rows is None else rows, state), self.has_records
+                    (request_id, pack_shape(shape), count if rows is None else rows, state), self.forms
                 )
                 if len(body) <= limit:
                     return LENGTH.pack(len(body)) + body
@@ -264,6 +263,8 @@ class RequestHandler:
             case "rollback":
                 session.rollback()
             case "dictionary":
+                from exdbsql.engine.compat.level_2.clients import dictionary_for_client  # Only shells ask for it.
+
                 return dictionary_for_client(session.dictionary)
             case "call":
                 match arguments:
@@ -345,8 +346,8 @@ class RequestHandler:
             if len(part) > 1 and not rows_fit(part, room):  # rows that share a value take far more when packed
                 wanted = len(part) // 2
                 continue
-            is_columnar, records = page_rows < 0 and suits_columns(part), self.has_records
-            page = pack_columns(part, has_records=records) if is_columnar else codec.pack_for_client(part, records)
+            is_columnar, forms = page_rows < 0 and suits_columns(part), self.forms
+            page = pack_columns(part, forms=forms) if is_columnar else codec.pack_for_client(part, forms)
             if len(page) <= limit:
                 return [page] if is_columnar else page, start + len(part)
             if wanted == 1:

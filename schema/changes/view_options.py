@@ -50,8 +50,3 @@ def without_dangling_defaults(before: "Dictionary", made: "Dictionary", statemen
                     )
                 made = set_view_options(made, ddl.SetViewOptions(view, {}, defaults=((column, None),)))
     return made
-
-
-def sets_write_options(before: "Dictionary", made: "Dictionary") -> bool:
-    """Whether a new or changed view has a check option or defaults."""
-    return any(view and view.has_write_options for view in map(made.views.get, before.views.changed_keys(made.views)))

@@ -31,7 +31,7 @@ from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_doma
 from exdbsql.schema.types.nested_types import is_plain_domain, structure_from_wire, structure_to_wire
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import CHAR, TEXT, SqlType, array_of, enum_type
-from exdbsql.schema.types.type_names import parse_declared_type, parse_type, stored_type_sql
+from exdbsql.schema.types.type_names import parse_declared_type, parse_type, stored_type_sql, unreserved_folder
 
 
 def table_to_wire(table: Table) -> list[Any]:
@@ -85,7 +85,7 @@ def is_text_for_released_clients(t: SqlType) -> bool:
         or isinstance(inner, RangeType)
         or inner.is_oid_alias
         or inner == CHAR
-        or (not inner.is_enum and bool(listing("types", inner.name)))
+        or (not inner.is_enum and bool(listing("types", inner.name) or unreserved_folder(inner.name)))
     )
 
 

@@ -33,7 +33,7 @@ import uuid
 from collections.abc import Iterable, Sequence
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal, InvalidOperation
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any, Final
 
 import msgpack
@@ -72,6 +72,19 @@ RECORD: Final = 14
 COMPOSITE: Final = 15
 TYPED_VALUE: Final = 16
 
+PLAIN_FORMS: Final = 0
+"""A client that reads neither records nor typed values."""
+BASIC_FORMS: Final = 1
+"""A client that reads records, and the typed values of `_BASIC_TYPES`."""
+ALL_FORMS: Final = 2
+_BASIC_TYPES: Final = frozenset(
+    {
+        *("bit", "bit varying", "citext", "hstore", "time with time zone", "halfvec", "sparsevec", "vector"),
+        *("regconfig", "regdictionary", "tsquery", "tsvector"),
+        *(of + kind for of in ("date", "int4", "int8", "num", "ts", "tstz") for kind in ("range", "multirange")),
+    }
+)
+
 _INFINITE_VALUES: Final[dict[int, Any]] = {
     DATE: INFINITE_DATE,
     TIMESTAMP: INFINITE_TIMESTAMP,
@@ -108,10 +121,10 @@ def pack(obj: object) -> bytes:
         raise InternalError(f"cannot pack this value: {problem}") from problem
 
 
-def pack_for_client(obj: object, has_records: bool = True) -> bytes:
-    """Like `pack`, but a composite value is a plain record. Without `has_records`, records and typed values are text."""
+def pack_for_client(obj: object, forms: int = ALL_FORMS) -> bytes:
+    """Like `pack`, but a composite value is a plain record. A value that the client's `forms` lack is sent as text."""
     try:
-        return (_client_packers if has_records else _text_record_packers).pack(obj)
+        return _client_packers[forms].pack(obj)
     except (TypeError, ValueError, OverflowError, BufferError) as problem:
         raise InternalError(f"cannot pack this value: {problem}") from problem
 
@@ -243,20 +256,22 @@ def _extend_other(value: object) -> Any:
     raise InternalError(f"cannot pack a value of the Python class {type(value).__name__}")
 
 
-def _extend_for_client(value: object) -> Any:
+def _extend_for_client(forms: int, value: object) -> Any:
     if isinstance(value, Decimal):
         return _new_tuple(msgpack.ExtType, (DECIMAL, str(value).encode()))
     kind = type(value)
     if kind is Record or kind is Array:
         nested: Any = value
         parts = nested.elements if kind is Array else [nested.names, nested.values]
-        return _extension(ARRAY if kind is Array else RECORD, pack_for_client(parts))
+        return _extension(ARRAY if kind is Array else RECORD, pack_for_client(parts, forms))
+    if forms == BASIC_FORMS and isinstance(value, TypedValue) and value.type_name not in _BASIC_TYPES:
+        return str(value)
     return _extend(value)
 
 
 def _extend_with_text_records(value: object) -> Any:
     if isinstance(value, Array):
-        return _extension(ARRAY, pack_for_client(value.elements, False))
+        return _extension(ARRAY, pack_for_client(value.elements, PLAIN_FORMS))
     return value_to_text(value) if isinstance(value, (Record, TypedValue)) else _extend(value)
 
 
@@ -347,8 +362,14 @@ def _restore_enum_value(data: bytes) -> EnumValue:
 
 
 _packers: Final = Packers(default=_extend, unicode_errors="surrogatepass")
-_client_packers: Final = Packers(default=_extend_for_client, unicode_errors="surrogatepass")
-_text_record_packers: Final = Packers(default=_extend_with_text_records, unicode_errors="surrogatepass")
+_client_packers: Final = {
+    forms: Packers(default=extend, unicode_errors="surrogatepass")
+    for forms, extend in (
+        (PLAIN_FORMS, _extend_with_text_records),
+        (BASIC_FORMS, partial(_extend_for_client, BASIC_FORMS)),
+        (ALL_FORMS, partial(_extend_for_client, ALL_FORMS)),
+    )
+}
 
 _RESTORERS: Final = {
     DECIMAL: _restore_decimal,

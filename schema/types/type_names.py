@@ -35,6 +35,8 @@ _NO_TYPES: Final[Mapping[str, SqlType]] = MappingProxyType({})
 _WITH_PARAMETERS: Final = (*_NUMERIC, *_TEXT_WITH_LENGTH, *_TEMPORAL, "interval", "double precision", "float")
 _RESERVED: Final = ("timetz", "bit", "varbit", "tsvector", "tsquery")
 """The only types of folders whose names no user-defined type can have. Stored data may use all the other names."""
+_LATER_CORE: Final = Manifest(__name__, "core", None, "core types with unreserved names", types=("aclitem", "xid8"))
+"""These names resolve like those of a folder's types, because stored data may use them too."""
 
 # Types of PostgreSQL, and habits from other databases, with what to use instead.
 _MISSING: Final[dict[str, str | None]] = {
@@ -71,7 +73,7 @@ _ELSEWHERE: Final[dict[str, str]] = {
 
 def is_built_in(name: str) -> bool:
     """Whether a folded name means a type that every database has, and is thus no name for a user-defined one."""
-    if listing("types", name):
+    if listing("types", name) or name in _LATER_CORE.types:
         return name in _RESERVED
     return name in TYPES.by_spelling or name in _WITH_PARAMETERS or name in _MISSING or name in _RESERVED
 
@@ -91,6 +93,8 @@ class TypeScope(Mapping[str, SqlType]):
 def unreserved_folder(name: str) -> Manifest | None:
     """The folder with a type of this name or its array, if a user-defined type may have the name too."""
     own = name.removeprefix("_")
+    if own in _LATER_CORE.types:
+        return _LATER_CORE
     return None if own in _RESERVED else next(iter(listing("types", own)), None)
 
 

@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 
 import exdbsql
-from exdbsql.replication.level_3_forms import level_3_forms
+from exdbsql.engine.compat.level_2.gate import newer_forms
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
@@ -118,7 +118,7 @@ def test_a_start_up_schema_keeps_its_meaning():
 )
 def test_the_forms_that_need_level_3(text, forms):
     made = Dictionary().with_all(parse_ddl(f"CREATE DOMAIN qty AS int; {text}"))
-    assert sorted(level_3_forms(Dictionary(), made)) == forms
+    assert sorted(newer_forms(Dictionary(), made)) == forms
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.queries.view_rules import NO_COLUMNS, simple_view
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.changes.table_changes import views_reading
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.sqlstate import UNDEFINED_COLUMN
@@ -24,10 +24,29 @@ def check_views(before: Dictionary, made: Dictionary) -> None:
         view = made.views[name]
         if view.is_temporary:
             continue
-        if before.views.get(name) == view or before.tables != made.tables:
+        if before.views.get(name) == view:
+            _check_unchanged(view, before, made)
+        elif before.tables != made.tables:
             bind_stored(check_view, view, made)
         else:
             check_view(view, made)
+
+
+def _check_unchanged(view: View, before: Dictionary, made: Dictionary) -> None:
+    """A view that an upgrade has already broken blocks no change."""
+    try:
+        bind_stored(check_view, view, made)
+    except Error:
+        if _binds(view, before):
+            raise
+
+
+def _binds(view: View, dictionary: Dictionary) -> bool:
+    try:
+        bind_stored(check_view, view, dictionary)
+    except Error:
+        return False
+    return True
 
 
 def check_view(view: View, dictionary: Dictionary) -> list[str]:

@@ -24,14 +24,10 @@ RANDOM_UUID: Final = Function(
 )
 """Streamed queries recognize its template, so a copy under another name is as fast."""
 
-_SINCE_POSTGRESQL_17: Final = (
+FUNCTIONS: Final = (
+    RANDOM_UUID,
     replace(RANDOM_UUID, name="uuidv4"),
     *(replace(repeatable("uuidv7", args, UUID, uuids.time_ordered_uuid), is_quick=True) for args in ((), (INTERVAL,))),
     Function.by("uuid_extract_timestamp", (UUID,), TIMESTAMPTZ, uuids.timestamp_of, nullable=True),
     Function.by("uuid_extract_version", (UUID,), SMALLINT, uuids.version_of, nullable=True),
 )
-
-FUNCTIONS: Final = (RANDOM_UUID, *_SINCE_POSTGRESQL_17)
-
-YIELDING_NAMES: Final = frozenset(function.name for function in _SINCE_POSTGRESQL_17)
-"""Applications for PostgreSQL 15 define these functions themselves, so a routine that fits a call takes precedence."""

@@ -27,6 +27,7 @@ from exdbsql.engine.query.ir.expressions import Call, Compare, Const, Expr, Para
 from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.engine.query.semantics import interval_operations
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, OPERAND, STRICT, StatementContext
+from exdbsql.engine.query.semantics.labels import is_label
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base import decimal_context
 from exdbsql.schema.base.overrides import overridable
@@ -297,6 +298,8 @@ def comparable(context: StatementContext, node: syntax.Node, op: str, left: Expr
     known = left.type or right.type
     is_name_order = known is not None and op in ("<", "<=", ">", ">=") and known.is_oid_alias
     mode = STRICT if is_name_order else COMPARE  # An unknown name has no place in the order of OIDs.
+    if is_name_order and (is_label(context, left, known) or is_label(context, right, known)):
+        known = TEXT
     if known is None:
         left, right = resolved(context, node, left, TEXT), resolved(context, node, right, TEXT)
     elif left.type is None:

@@ -17,7 +17,7 @@ from exdbsql.engine.mvcc.memory import rows_size_function
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.query.functions.conversions import unpadded_rows
-from exdbsql.engine.query.functions.output_forms import has_output_form
+from exdbsql.engine.query.functions.output_forms import has_output_form, with_names_of_oids
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.large.pending_rows import PendingRows, sized_batches
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -36,7 +36,7 @@ from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
 from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
-from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.sql_types import TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
 
 
@@ -58,9 +58,11 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     if statement.on_commit is None:
         schema = require_schema(transaction.below, schema_of(statement.name))
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
+    found = [one.type for one in query.statement.columns or ()]
+    kept = found if statement.on_commit is not None else [storable_type(session, one) for one in found]
     types = [
-        stored_type_sql(planned.type) if _has_own_text(planned.type.element or planned.type) else _type_text(column)
-        for column, planned in zip(columns, query.statement.columns or (), strict=True)
+        stored_type_sql(new) if _has_own_text(old.element or old) else _type_text(column)
+        for column, old, new in zip(columns, found, kept, strict=True)
     ]
     types = [text + collate_sql(one.collation) for text, one in zip(types, query.statement.columns or (), strict=True)]
     parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
@@ -73,7 +75,9 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     assert isinstance(made, CreateTable)
     pending = PendingRows(session.engine, made.table)
     if statement.with_data:
-        session.run_nested(transaction, query, values, partial(collect_rows, query, made.table, pending))
+        convert = None if kept == found else partial(_with_names, found, kept)
+        collect = partial(collect_rows, query, made.table, pending, convert=convert)
+        session.run_nested(transaction, query, values, collect)
     transaction.execute_ddl(replace(made, role=session.settings.current_user))
     if pending:
         store = transaction.table(statement.name)
@@ -84,6 +88,20 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
             insert_rows(transaction, store, unpadded_rows(rows, places))
         transaction.end_statement()
     return len(pending)
+
+
+def storable_type(session: CommandSession, kind: SqlType) -> SqlType:
+    """The type of a permanent column for a query's values. Below feature level 3, those of the catalogs become text."""
+    element, has_level_3 = kind.element or kind, session.engine.before_ddl
+    is_newer = element.is_oid_alias or (element.is_text and element.name in ('"char"', "aclitem"))
+    if is_newer and has_level_3 is not None and not has_level_3():
+        return array_of(TEXT) if kind.is_array else TEXT
+    return kind
+
+
+def _with_names(found: list[SqlType], kept: list[SqlType], row: Row) -> Row:
+    (named,) = with_names_of_oids([row], found)
+    return tuple(kind.coerce(value) for kind, value in zip(kept, named, strict=True))
 
 
 def _add_rows(pending: PendingRows, table: Table, rows: Iterable[Row]) -> None:

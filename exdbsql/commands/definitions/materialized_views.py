@@ -4,7 +4,7 @@ from dataclasses import replace
 from functools import partial
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.definitions.create_table_as import collect_rows
+from exdbsql.commands.definitions.create_table_as import collect_rows, storable_type
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.materialized_view_syntax import Materialize
 from exdbsql.engine.ddl.truncation import delete_each_row
@@ -78,7 +78,9 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     if len(statement.columns) > len(columns):
         raise ProgrammingError("too many column names were specified", sqlstate=sqlstate.SYNTAX_ERROR)
     names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
-    types = (t if t is None or t.names_objects else t.represented_as for t in (column.type for column in columns))
+    types = (
+        t and storable_type(session, t if t.names_objects else t.represented_as) for t in (c.type for c in columns)
+    )
     parts = ", ".join(
         f"{quote_name(name)} {kind and stored_type_sql(kind)}{collate_sql(column.collation)}"
         for name, kind, column in zip(names, types, columns, strict=True)

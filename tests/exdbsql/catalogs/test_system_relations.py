@@ -6,8 +6,8 @@ import psycopg
 import pytest
 
 import exdbsql
+from exdbsql.engine.compat.level_2.gate import newer_forms
 from exdbsql.engine.query.catalog.row_functions import row_function
-from exdbsql.replication.level_3_forms import level_3_forms
 from exdbsql.schema.catalogs.declarations import system_relations
 from tests.executed_lines import lines_of
 from tests.sql_scripts import run_script
@@ -87,7 +87,7 @@ def test_the_types_of_the_catalogs_need_level_3(ours, database):
     ):
         before = database.engine.dictionary
         ours.execute(f"CREATE {definition}")
-        assert list(level_3_forms(before, database.engine.dictionary)), definition
+        assert list(newer_forms(before, database.engine.dictionary)), definition
 
 
 def test_visibility_follows_the_current_role(con):

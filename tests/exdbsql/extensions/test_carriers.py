@@ -82,7 +82,7 @@ def test_the_codec(name):
         ):
             assert (copy, hash(copy), str(copy)) == (value, hash(value), str(value))
         assert type_of_value(value).coerce(value) == value
-        for_released_driver = codec.pack_for_client([value, Array([value])], has_records=False)
+        for_released_driver = codec.pack_for_client([value, Array([value])], codec.PLAIN_FORMS)
         assert codec.unpack(for_released_driver) == [str(value), Array([str(value)])]
 
 

@@ -6,8 +6,9 @@ import pytest
 
 import exdbsql
 from exdbsql.database.database import Database
+from exdbsql.engine.compat.level_2.clients import dictionary_for_client
+from exdbsql.engine.compat.level_2.gate import newer_forms
 from exdbsql.engine.database import Database as Engine
-from exdbsql.replication.level_3_forms import dictionary_for_client, level_3_forms
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.delta import apply_delta, delta_between, delta_from_wire, delta_to_wire
@@ -70,10 +71,10 @@ def test_a_rename_records_nothing_below_feature_level_3(con):
 @pytest.mark.parametrize("kind", ["regclass[]", '"char"', "information_schema.yes_or_no"])
 def test_new_column_types_need_feature_level_3(kind):
     made = after(f"CREATE TABLE t (c {kind})")
-    assert list(level_3_forms(Dictionary(), made))
+    assert list(newer_forms(Dictionary(), made))
     packed = dictionary_for_client(made)
     assert dictionary_from_wire(packed).tables == made.tables
-    assert not list(level_3_forms(Dictionary(), dictionary_from_wire(packed | {"newer": {}})))
+    assert not list(newer_forms(Dictionary(), dictionary_from_wire(packed | {"newer": {}})))
 
 
 def test_the_driver_takes_names_or_oids_and_returns_strings(con):

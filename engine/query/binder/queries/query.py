@@ -22,6 +22,7 @@ from exdbsql.engine.query.ir.plan import OutputColumn, Plan, SetOperation, Sort,
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.labels import selects_label
 from exdbsql.engine.query.semantics.outputs import convert_outputs, settle
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
@@ -92,8 +93,10 @@ class QueryBinder:
                 node.right, f"each {node.op} query must have the same number of columns", sqlstate.SYNTAX_ERROR
             )
         columns = []
-        for a, b in zip(columns_left, columns_right, strict=True):
+        for at, (a, b) in enumerate(zip(columns_left, columns_right, strict=True)):
             stand_ins = [Const(c.type, c.nullable, None) for c in (a, b)]
+            if selects_label(self.context, left, at, b.type) or selects_label(self.context, right, at, a.type):
+                stand_ins = [Const(c.type or TEXT, c.nullable, None) for c in (a, b)]
             _, target = unify_alternatives(self.context, node, stand_ins, node.op)
             columns.append(OutputColumn(a.name, target, a.nullable or b.nullable))
         types = [c.type for c in columns]

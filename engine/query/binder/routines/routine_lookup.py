@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from exdbsql.engine.query.binder.functions.named_arguments import by_name
 from exdbsql.engine.query.binder.row_types import routine_type
+from exdbsql.engine.query.functions.established_names import established_names
 from exdbsql.engine.query.functions.registry import REGISTRY
-from exdbsql.engine.query.functions.uuid_functions import YIELDING_NAMES
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Fold
 from exdbsql.engine.query.semantics import overloads
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -98,7 +98,9 @@ def domain_of(binder: ExpressionBinder, arg: Expr) -> SqlType | None:
 def _built_in_candidates(context: StatementContext, node: syntax.Call) -> Iterator[Candidate]:
     searched, count, name = context.names.searched, len(node.args), bare_name(node.name)
     rank = searched.index("pg_catalog") if "pg_catalog" in searched else -1
-    for folder, types, is_variadic in () if name in YIELDING_NAMES else _built_in_signatures(name):
+    for folder, types, is_variadic in _built_in_signatures(name):
+        if name not in established_names() and (folder is None or folder.version is None):
+            continue
         if folder is not None and not context.names.reaches(folder, node.schema):
             continue
         own = rank if folder is None or folder.version is None else _extension_rank(context.names, folder, node.schema)

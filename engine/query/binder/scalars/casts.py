@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 _BUILT_IN: Final[dict[str, SqlType]] = {}
 """A cache of the built-in types, by spelling."""
 _UNRESERVED: Final = {"record": RECORD, "void": VOID}
+_YIELDING: Final = ("regcollation", "regoper", "regoperator")
+"""Stored casts may mean a user-defined type by these names."""
 
 
 def cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr:
@@ -109,7 +111,8 @@ def declared_type(context: StatementContext, node: syntax.TypeName) -> SqlType:
     name = catalog_functions.system_type_name(node)
     if name in ("bpchar", "bpchar[]"):
         return array_of(BPCHAR) if node.is_array else BPCHAR
-    if name.upper() in TYPE_ALIASES:
+    is_hidden = node.parts[0] in _YIELDING and context.names.type(node.parts) in context.dictionary.types
+    if name.upper() in TYPE_ALIASES and not is_hidden:
         return TYPE_ALIASES[name.upper()]
     first = node.parts[0]
     if (

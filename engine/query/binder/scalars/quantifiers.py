@@ -29,6 +29,7 @@ from exdbsql.engine.query.ir.volatility import differs_per_row, has_effects
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.semantics import extension_operators, operators
 from exdbsql.engine.query.semantics.context import COMPARE
+from exdbsql.engine.query.semantics.labels import has_label
 from exdbsql.engine.query.semantics.outputs import comparable_with_query, settle
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
@@ -112,6 +113,7 @@ def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, ite
     if items.type is None:
         registered = extension_operators.overload(node.op, (left.type, None))
         wanted = (registered and registered.args[1]) or left.type or TEXT
+        wanted = TEXT if has_label(context, items, wanted) else wanted
         items = operators.resolved(context, node.right, items, array_of(wanted.unconstrained))
     element = items.known_type.element
     if element is None:

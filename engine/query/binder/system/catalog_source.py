@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Final
 
 from exdbsql.engine.query.binder.printing.deparse import ARGUMENTS_ID, deparse
 from exdbsql.engine.query.binder.queries.query import QueryBinder
@@ -18,7 +19,7 @@ from exdbsql.schema.base.statements import split_statements
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import tokenize, top_level
 from exdbsql.schema.changes.view_dependencies import resolver
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import shown_text
@@ -30,6 +31,9 @@ from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import TEXT, SqlType
+
+_UNBOUND: Final = (DataError, NotSupportedError, ProgrammingError)
+"""The errors of a view that no longer binds after an upgrade. The catalogs list it without columns."""
 
 
 def _query_columns(query: str, dictionary: Dictionary) -> tuple[Column, ...]:
@@ -68,21 +72,32 @@ class BoundSource(CatalogSource):
 
     def _query_columns(self, name: str) -> tuple[Column, ...]:
         if name not in self._columns:
-            self._columns[name] = _query_columns(self._query(name), self.dictionary)
+            try:
+                self._columns[name] = _query_columns(self._query(name), self.dictionary)
+            except _UNBOUND:
+                self._columns[name] = ()
         return self._columns[name]
 
     def view_columns(self, name: str) -> tuple[Column, ...]:
         view, columns = self.dictionary.views[name], self._query_columns(name)
+        if not columns:
+            return ()
         names, defaults = (*view.columns, *(one.name for one in columns[len(view.columns) :])), dict(view.defaults)
         return tuple(replace(old, name=new, default=defaults.get(new)) for new, old in zip(names, columns, strict=True))
 
     def accepted_changes(self, name: str, column: int | None = None, *, with_triggers: bool = False) -> frozenset[str]:
-        return self._updatability.events(name, with_triggers, None if column is None else {column - 1})
+        try:
+            return self._updatability.events(name, with_triggers, None if column is None else {column - 1})
+        except _UNBOUND:
+            return frozenset()
 
     def used_columns(self, query: str, relation: str) -> list[int]:
         if relation not in self.dictionary.tables and relation not in self.dictionary.views:
             return []
-        used = resolver().used_columns(query, self.dictionary, relation)
+        try:
+            used = resolver().used_columns(query, self.dictionary, relation)
+        except _UNBOUND:
+            return []
         return [number for number, column in enumerate(self.columns(relation), 1) if column.name in used]
 
     def needs_primary_key(self, query: str, table: Table) -> bool:
@@ -150,6 +165,8 @@ class BoundSource(CatalogSource):
         return shown_text(text, self.names)
 
     def query_sql(self, name: str) -> str:
+        if not self._query_columns(name):
+            return f" {shown_text(self._query(name), self.names)};"
         query = self._statement_sql(resolver().resolved_query(self._query(name), self.dictionary))
         own, declared = ([c.name for c in columns] for columns in (self._query_columns(name), self.columns(name)))
         return f" {with_column_names(query, own, declared)};"

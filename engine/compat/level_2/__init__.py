@@ -1,0 +1,1 @@
+"""What nodes of feature level 2 understand."""

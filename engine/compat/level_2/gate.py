@@ -1,0 +1,91 @@
+"""Finds the definitions that a node of level 2 cannot read or evaluate. DDL that makes one needs level 3.
+
+Whatever `inventory` lacks counts, so a new part, field, type, extension, function or catalog needs no gate of its own.
+"""
+
+from collections.abc import Iterator
+from dataclasses import fields, is_dataclass
+from typing import Any, Final
+
+from exdbsql.engine.compat.level_2.inventory import listed, unknown_fields, unknown_types
+from exdbsql.engine.compat.level_2.texts import forms_in_body, forms_in_text, is_newer_function
+from exdbsql.engine.query.binder.row_types import routine_type
+from exdbsql.schema.base.stored_names import bare_name, without_prefixes
+from exdbsql.schema.catalogs.declarations import stored_system_relation
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.optional_parts import described_entry
+from exdbsql.schema.model.parts import changed_entries, parts_of
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.stored_texts import texts_of
+from exdbsql.schema.types.domain_types import Domain, base_and_domain
+from exdbsql.schema.types.nested_types import is_plain_domain, user_types
+from exdbsql.schema.types.sql_types import SqlType
+
+_DESCRIPTIONS: Final = {
+    "Call.database": "a function name with a database",
+    "Call.json": "SQL/JSON",
+    "Routine.operation": "a user-defined operator",
+    "Table.on_conflict": "the on_conflict parameter of a table",
+    "Table.partition_key": "a partitioned table",
+    "Table.storage": "the storage parameter of a table",
+    "TableRef.sample": "TABLESAMPLE",
+    "View.check_option": "a check option",
+    "View.defaults": "a default of a view",
+}
+"""How messages name a class or a field."""
+
+
+def newer_forms(before: Dictionary, made: Dictionary) -> Iterator[str]:
+    """Describe each such form that a change adds. A form that its entry already had does not count."""
+    for part, key, old, new in changed_entries(parts_of(before), parts_of(made)):
+        if new is not None and new != old and (forms := list(_entry_forms(made, part, key, new))):
+            former = set(() if old is None else _entry_forms(before, part, key, old))
+            added = dict.fromkeys(one for one in forms if one not in former)
+            yield from (without_prefixes(_DESCRIPTIONS.get(one, one)) for one in added)
+
+
+def _entry_forms(dictionary: Dictionary, part: str, key: Any, value: Any) -> Iterator[str]:
+    if part not in listed("parts"):
+        yield described_entry(part, key)
+        return
+    if part == "extensions" and bare_name(key) not in listed("extensions"):
+        yield f"extension {bare_name(key)}"
+    if part == "objects" and (key.kind not in listed("objects") or stored_system_relation(key.name)):
+        yield f"an owner or a privilege of {key.kind} {key.name}"
+    yield from value_forms(value)
+    for routine in value if part == "routines" else ():
+        yield from _routine_forms(dictionary, routine)
+    for text in texts_of(part, value):
+        yield from forms_in_text(text, dictionary)
+
+
+def value_forms(value: Any) -> Iterator[str]:
+    """The newer fields and types of a definition, or of a tuple of definitions, at any depth."""
+    if isinstance(value, SqlType):
+        yield from _type_forms(value, "column types")
+    elif isinstance(value, tuple):
+        for item in value:
+            yield from value_forms(item)
+    elif is_dataclass(value):
+        yield from unknown_fields(value)
+        known = listed(f"class {type(value).__name__}")
+        yield from value_forms(tuple(getattr(value, field.name) for field in fields(value) if field.name in known))
+
+
+def _type_forms(kind: SqlType, section: str) -> Iterator[str]:
+    for one in (kind, *user_types(kind)):
+        members = (member.domain for member in getattr(one, "members", ()))
+        yield from (f"type {t.name}" for t in (one, *members) if isinstance(t, Domain) and not is_plain_domain(t))
+        if stored_system_relation(one.name) or any(unknown_fields(one)):
+            yield f"type {one.name}"
+    yield from unknown_types(base_and_domain(kind)[0], section)
+
+
+def _routine_forms(dictionary: Dictionary, routine: Routine) -> Iterator[str]:
+    for text in routine.types:
+        yield from _type_forms(routine_type(dictionary, text), "routine types")
+    for name in routine.support_names:
+        if name not in dictionary.routines and is_newer_function(bare_name(name)):
+            yield f"function {name}"
+    if routine.body_form == "string":
+        yield from forms_in_body(routine, dictionary)
