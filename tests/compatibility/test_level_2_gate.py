@@ -26,6 +26,7 @@ VALUES = {
     "information_schema.yes_or_no": "NO",
 }
 QUERIES = [
+    *("j @? '$.bigint()' FROM t", "json_agg_strict(1)", "jsonb_strip_nulls('1', true)", "lo_get(1)"),
     *("txid_current()", "1 FROM pg_partition_tree('t')", "age('1'::xid)", "'1'::xid8::text", "uuidv7()"),
     *("json_value(j, '$') FROM t", "json_object('a': 1)", "id FROM t TABLESAMPLE SYSTEM (5)"),
     *("1 FROM pg_shdepend", "sessions FROM pg_stat_database", "'NO'::information_schema.yes_or_no"),
@@ -56,6 +57,7 @@ NEWER = [
     "CREATE TRIGGER tr BEFORE DELETE ON t FOR EACH ROW WHEN (txid_current() > 0) EXECUTE FUNCTION fire()",
 ]
 KNOWN = [
+    "CREATE AGGREGATE total(int) (sfunc = int4pl, stype = int)",
     'CREATE TABLE plain (id serial PRIMARY KEY, q qty REFERENCES t, r int4range, s text COLLATE "C" UNIQUE)',
     "CREATE FUNCTION txid_status(bigint) RETURNS text RETURN 'own'",
     "CREATE FUNCTION named(r regclass) RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN txid_status(1) || r; END'",
@@ -91,7 +93,7 @@ def test_beside_the_release(tmp_path):
     with released.running(tmp_path / "cluster", "", upgraded={0}) as cluster:
         with cluster.connect_consistent(0) as con:
             create(con, *SCHEMA, *KNOWN, "INSERT INTO t VALUES (1, '1')")
-            for text in (*NEWER, "SELECT txid_current()"):
+            for text in (*NEWER, "SELECT txid_current()", "SELECT lo_create(0)"):
                 with pytest.raises(exdbsql.NotSupportedError, match="requires feature level 3"):
                     con.execute(text)
             create(con, f"CREATE TABLE a AS {CATALOG_QUERY}", f"CREATE MATERIALIZED VIEW b AS {CATALOG_QUERY}")

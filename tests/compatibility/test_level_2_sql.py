@@ -18,7 +18,7 @@ QUERIES = {
     f"SELECT 'all' UNION ALL SELECT relkind {OF_T}": [("all",), ("r",)],
     f"SELECT CASE relkind WHEN 'r' THEN 'table' ELSE relkind END {OF_T}": [("table",)],
     f"SELECT oid::regclass = ANY ('{{gone,t}}') AND oid::regclass BETWEEN 'a' AND 'z' {OF_T}": [(True,)],
-    "SELECT coalesce(NULL::regrole, 'nobody') || coalesce(NULL::regnamespace, '?')": [("nobody?",)],
+    f"SELECT greatest(relowner::regrole, 'x') || greatest(relnamespace::regnamespace, 'y') {OF_T}": [("xy",)],
     "SELECT x, 'own'::xid8, 'own'::regoper FROM pg_config": [("own",) * 3],
     "SELECT txid_current(), json_value('1', '$'), lo_get(1::oid)": [("own",) * 3],
 }

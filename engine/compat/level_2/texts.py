@@ -1,5 +1,6 @@
 """Finds the syntax, functions, types and catalogs in a stored text that level 2 lacks."""
 
+import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from contextvars import ContextVar
@@ -31,10 +32,14 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.model.stored_texts import StoredText
-from exdbsql.schema.syntax import nodes, sql_json
+from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.types.registry import TYPES
 
+_NEWER_METHOD: Final = re.compile(
+    r"\.\s*(bigint|boolean|date|decimal|integer|number|string|time(stamp)?(_tz)?)\s*\(", re.IGNORECASE
+)
+"""The methods of JSON paths that level 2 lacks."""
 _OBSERVERS: Final = Level(2)
 """These replacements change no result. They append to `_found`."""
 _found: Final[ContextVar[list[str]]] = ContextVar("newer_forms")
@@ -89,9 +94,7 @@ def _newer_name(node: nodes.Node) -> tuple[str, str] | None:
 def is_newer_function(name: str) -> bool:
     """Whether this version has a function of a name that level 2 knows neither as a function nor as a cast."""
     folders = listing("functions", name)
-    exists = (
-        is_built_in_function(name) or name in sql_json.NAMES or any(f.name in listed("extensions") for f in folders)
-    )
+    exists = is_built_in_function(name) or any(f.name in listed("extensions") for f in folders)
     return exists and name not in established_names() and name not in listed("cast types")
 
 
@@ -103,6 +106,8 @@ def _syntax(text: str) -> Iterator[str]:
                 yield "WHEN NOT MATCHED BY SOURCE"
             case nodes.Merge() if node.returning:
                 yield "MERGE with RETURNING"
+            case nodes.String(value=path) if "$" in path and (method := _NEWER_METHOD.search(path)):
+                yield f"the JSON path method {method[1]}"
 
 
 @_OBSERVERS.replaces(binding_methods)
