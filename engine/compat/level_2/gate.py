@@ -35,13 +35,14 @@ _DESCRIPTIONS: Final = {
 """How messages name a class or a field."""
 
 
-def newer_forms(before: Dictionary, made: Dictionary) -> Iterator[str]:
+def newer_forms(before: Dictionary, made: Dictionary) -> list[str]:
     """Describe each such form that a change adds. A form that its entry already had does not count."""
+    added: list[str] = []
     for part, key, old, new in changed_entries(parts_of(before), parts_of(made)):
         if new is not None and new != old and (forms := list(_entry_forms(made, part, key, new))):
             former = set(() if old is None else _entry_forms(before, part, key, old))
-            added = dict.fromkeys(one for one in forms if one not in former)
-            yield from (without_prefixes(_DESCRIPTIONS.get(one, one)) for one in added)
+            added += [one for one in forms if one not in former]
+    return [without_prefixes(_DESCRIPTIONS.get(one, one)) for one in dict.fromkeys(added)]
 
 
 def _entry_forms(dictionary: Dictionary, part: str, key: Any, value: Any) -> Iterator[str]:

@@ -12,7 +12,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.labels import is_label, takes_labels
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BPCHAR, TEXT, SqlType
+from exdbsql.schema.types.sql_types import BPCHAR, CHAR, TEXT, SqlType
 
 
 @overridable
@@ -20,7 +20,8 @@ def unify_alternatives(
     context: StatementContext, node: syntax.Node, exprs: Sequence[Expr], what: str, first: int = 0
 ) -> tuple[list[Expr], SqlType | None]:
     """Like `operators.unify`, but strings take the first type. The expression at `first` counts as the first."""
-    if takes_labels(kind := next((e.type for e in exprs if e.type is not None), None)):
+    kind = next((e.type for e in exprs if e.type is not None), None)
+    if takes_labels(kind) and (kind != CHAR or what == "CASE"):
         exprs = [context.resolve(e, TEXT) if is_label(context, e, kind) else e for e in exprs]
     target = first_string_type([exprs[first].type, *(e.type for e in exprs)])
     if target is None:

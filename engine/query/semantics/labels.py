@@ -2,6 +2,7 @@
 
 In ``coalesce(oid::regclass, 'none')``, the literal is a *label*: it is no value of the other type. PostgreSQL rejects
 it, or cuts it to one byte. Programs for exdbsql use these types as text, so a label makes the expression a text.
+A ``"char"`` takes labels only in CASE and in set operations.
 """
 
 from exdbsql.engine.query.ir.expressions import Expr
