@@ -23,9 +23,11 @@ class SnapshotHolder(Protocol):
 
 
 class Keeper(Protocol):
-    """A transaction that keeps a shared snapshot."""
+    """A transaction that keeps a shared snapshot, or a cursor that keeps its own."""
 
-    is_open: bool
+    @property
+    def is_open(self) -> bool:
+        """Whether it still needs the snapshot."""
 
 
 class SnapshotRegistry:

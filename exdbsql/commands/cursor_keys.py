@@ -6,11 +6,17 @@ Key columns that the query lacks are appended to its select list, and the cursor
 
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
+from weakref import ref
 
 from exdbsql.common.result import Shape
+from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.query.semantics.scope import alias_of
+from exdbsql.engine.txn.moved_rows import moved_keys
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED
+from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import parse_statement
@@ -28,6 +34,41 @@ class KeyedQuery(NamedTuple):
     sql: str
     keys: Mapping[int, list[int]]
     plan: Any = None
+    locks_rows: bool = False
+
+    def key_changes(self, txn: Transaction | None) -> "KeyChanges | None":
+        """Begin to watch the keys, if the query has any."""
+        return KeyChanges(txn, locks_rows=self.locks_rows) if self.keys and txn is not None else None
+
+
+class KeyChanges:
+    """Detects the changes of primary keys after a cursor was opened.
+
+    Other transactions can change a key unless the cursor locks its rows. The tables keep the record of those changes
+    while this object exists and `is_open`.
+    """
+
+    def __init__(self, txn: Transaction, *, locks_rows: bool) -> None:
+        self._txn, self._snapshot = ref(txn), txn.snapshot
+        self._origins = {store.definition.id: dict(origins) for store, origins in txn.origins.items()}
+        self._sees_others = not locks_rows and txn.isolation == READ_COMMITTED
+        if self._sees_others:
+            txn._database.snapshots.keep(self, txn.snapshot)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the cursor's transaction is open."""
+        return (txn := self._txn()) is not None and txn.is_open
+
+    def has_changed(self, txn: Transaction, table: str, key: Key) -> bool:
+        """Whether the row that had a key has got another one. A different row may have this key now."""
+        for one in subtree_of(txn.dictionary, txn.dictionary.tables[table]):
+            store = txn.table(one.name)
+            if store in txn.origins and txn.origins[store].get(key, key) != self._origins.get(one.id, {}).get(key, key):
+                return True
+            if self._sees_others and store.moves and moved_keys(store, (key,), self._snapshot):
+                return True
+        return False
 
 
 def keyed_query(sql: str, shape: Shape, names: Names, plan: Callable[[str], Any], *, in_routine: bool) -> KeyedQuery:
@@ -52,7 +93,7 @@ def keyed_query(sql: str, shape: Shape, names: Names, plan: Callable[[str], Any]
     end = query.targets[-1].end
     text = sql[:end] + added + sql[end:]
     planned = plan(text) if added else None  # Only binding shows whether the query has an aggregate.
-    return KeyedQuery(sql, {}) if added and planned is None else KeyedQuery(text, keys, planned)
+    return KeyedQuery(sql, {}) if added and planned is None else KeyedQuery(text, keys, planned, bool(query.locks))
 
 
 @text_cache(64)

@@ -17,17 +17,15 @@ from time import time
 from typing import Any, Final
 
 from exdbsql.commands.context import CommandSession
-from exdbsql.commands.cursor_keys import KeyedQuery, keyed_query
+from exdbsql.commands.cursor_keys import KeyChanges, KeyedQuery, keyed_query
 from exdbsql.commands.result_rows import FilePages, ResultRows
 from exdbsql.common.result import Answer, Parameters, Row, Shape
 from exdbsql.engine.query.functions.output_forms import has_output_form, with_names_of_oids
-from exdbsql.engine.txn.moved_rows import Origins
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
-from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.values.object_names import with_names
 
@@ -82,7 +80,7 @@ class OpenCursor:
         opened_at: seconds since the epoch.
         parameter_bytes: the size of the values of a Bind message.
         keys: see `KeyedQuery`. The rows may have more columns than `shape`. None for a portal of Bind.
-        origins: the result of `origins_now` when it was opened.
+        key_changes: set if it has `keys`.
         key_changed_at: the last position at which WHERE CURRENT OF has assigned a key column.
     """
 
@@ -97,7 +95,7 @@ class OpenCursor:
     opened_at: float = field(default_factory=time)
     parameter_bytes: int = 0
     keys: Mapping[int, list[int]] | None = None
-    origins: Mapping[int, Origins] = field(default_factory=dict)
+    key_changes: KeyChanges | None = None
     key_changed_at: int = 0
 
     def shown(self, rows: list[Row]) -> list[Row]:
@@ -250,7 +248,7 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         block.autocommitting,
         statement.is_binary,
         keys=query.keys,
-        origins=origins_now(block.transaction if query.keys else None),
+        key_changes=query.key_changes(block.transaction),
     )
     return Shape("DECLARE CURSOR"), None, 0, None
 
@@ -273,20 +271,11 @@ def _known(cursors: dict[str, OpenCursor], name: str) -> OpenCursor:
     return found
 
 
-def origins_now(txn: Transaction | None) -> dict[int, Origins]:
-    """A copy of a transaction's changes of primary keys, by table ID."""
-    return {} if txn is None else {store.definition.id: dict(origins) for store, origins in txn.origins.items()}
-
-
 def _has_left(cursor: OpenCursor, txn: Transaction, table: str, key: Any) -> bool:
-    """Whether the transaction has given the cursor's row another key. A different row may have this one now."""
+    """Whether the cursor's row has got another key."""
     if cursor.key_changed_at == cursor.position and not txn.get(txn.table(table), key):
         return True  # Origins do not tell apart the rows that the transaction has inserted.
-    return any(
-        origins.get(key, key) != cursor.origins.get(store.definition.id, {}).get(key, key)
-        for store, origins in txn.origins.items()
-        if store.definition in subtree_of(txn.dictionary, txn.dictionary.tables[table])
-    )
+    return cursor.key_changes is not None and cursor.key_changes.has_changed(txn, table, key)
 
 
 def current_key(

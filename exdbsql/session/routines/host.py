@@ -14,7 +14,6 @@ from exdbsql.commands.declared_cursors import (
     Fetch,
     OpenCursor,
     current_key,
-    origins_now,
     run_cursor,
     turned,
 )
@@ -351,7 +350,7 @@ class SessionHost:
             result,
             scroll is not False,
             keys=keyed.keys,
-            origins=origins_now(txn if keyed.keys else None),
+            key_changes=keyed.key_changes(txn),
         )
         self._block.locks.effects.append(lambda: self._block.cursors.pop(name, None))
         return name

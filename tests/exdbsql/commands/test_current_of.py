@@ -18,3 +18,23 @@ def test_a_row_that_took_the_key_is_left_alone():
         con.execute("UPDATE t SET id = id - 1")
         with pytest.raises(exdbsql.NotSupportedError, match="primary key"):
             con.execute("DELETE FROM t WHERE CURRENT OF c")
+
+
+@pytest.mark.parametrize("rest", ["", "PARTITION BY RANGE (id)"])
+def test_a_key_that_another_session_has_reused_is_left_alone(tmp_path, rest):
+    with closing(exdbsql.connect(str(tmp_path))) as con, closing(exdbsql.connect(str(tmp_path))) as other:
+        con.autocommit = other.autocommit = True
+        con.execute(f"CREATE TABLE t (id int PRIMARY KEY, n int) {rest}")
+        if rest:
+            con.execute("CREATE TABLE leaf PARTITION OF t DEFAULT")
+        con.execute("INSERT INTO t VALUES (1, 1), (2, 2)")
+        con.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+        con.execute("DECLARE c CURSOR FOR SELECT * FROM t ORDER BY id")
+        con.execute("FETCH c")
+        other.execute("UPDATE t SET id = 3 WHERE id = 2")
+        other.execute("INSERT INTO t VALUES (2, 0)")
+        assert con.execute("DELETE FROM t WHERE CURRENT OF c RETURNING n").fetchall() == [(1,)]
+        other.execute("UPDATE t SET n = 7 WHERE id = 3")  # This commit prunes old versions.
+        con.execute("FETCH c")
+        with pytest.raises(exdbsql.NotSupportedError, match="primary key"):
+            con.execute("DELETE FROM t WHERE CURRENT OF c")
