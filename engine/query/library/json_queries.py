@@ -183,12 +183,12 @@ class RowPattern:
         """The rows of the table. `behaviors` has a pair for each of its columns."""
         rows: list[tuple[Any, ...]] = []
         if document is not None:
-            for row in self._rows(document.root, [None] * len(behaviors), variables, behaviors, txn):
+            for row in self._table_rows(document.root, [None] * len(behaviors), variables, behaviors, txn):
                 rows.append(row)
                 check_memory(OBJECT_BYTES * len(rows))
         return rows
 
-    def _rows(
+    def _table_rows(
         self, root: Any, parent: list[Any], variables: Variables, behaviors: Sequence[Any], txn: Any
     ) -> Iterator[tuple[Any, ...]]:
         """Each item is outer-joined to the union of the nested patterns."""
@@ -203,7 +203,7 @@ class RowPattern:
             for at, (query, path) in enumerate(self.columns, self.first):
                 row[at] = number if query is None else query(document, path, variables, behaviors[at], txn)
             for pattern in self.nested:
-                for joined in pattern._rows(document.root, row, variables, behaviors, txn):
+                for joined in pattern._table_rows(document.root, row, variables, behaviors, txn):
                     is_joined = True
                     yield joined
             if not is_joined:
