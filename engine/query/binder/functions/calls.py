@@ -16,10 +16,12 @@ from exdbsql.engine.query.binder.functions import (
     variadic,
 )
 from exdbsql.engine.query.binder.routines import routine_calls, routine_lookup
-from exdbsql.engine.query.binder.scalars import conditional, field_domains, records, texts, whole_rows
+from exdbsql.engine.query.binder.scalars import casts, conditional, field_domains, records, texts, whole_rows
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS, is_aggregate_name
 from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema import sqlstate
@@ -90,7 +92,21 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if len(node.args) == 1 and node.schema is None and not _is_built_in(context, node):
         with suppress(ProgrammingError):  # ``name(row)`` is ``row.name``
             return records.field(binder, syntax.Field(node.start, node.args[0], node.name))
-    return binder.call(node, node.name, [records.argument(binder, a, node.name) for a in node.args])
+    args = [records.argument(binder, a, node.name) for a in node.args]
+    if len(args) == 1 and (converted := _conversion(binder, node, args[0])) is not None:
+        return converted
+    return binder.call(node, node.name, args)
+
+
+def _conversion(binder: ExpressionBinder, node: syntax.Call, value: Expr) -> Expr | None:
+    """A call such as ``daterange(text)`` is a cast, because no function with the type's name takes the argument."""
+    if value.type is None or not (node.name in TYPES.by_short_name or unreserved_folder(node.name)):
+        return None
+    context, types = binder.context, [value.type]
+    if _is_user_defined(context, node) or resolve(binder.overloads(node, node.name, types), types):
+        return None
+    target = casts.declared_type(context, _as_cast(node).type)
+    return operators.cast(context, node, value, target) if value.type.is_text or value.type == target else None
 
 
 def json_formatted(binder: ExpressionBinder, node: syntax.JsonFormatted) -> Expr:
@@ -215,11 +231,19 @@ def _is_cast(context: StatementContext, node: syntax.Call) -> bool:
     parts = list(filter(None, (node.schema, name)))
     if (folder := unreserved_folder(name)) is not None:
         if names_folder_type(parts, context.names.types):
-            return name not in folder.functions
+            return name not in folder.functions or _has_literal_of_type(context, node)
     elif name in TYPES.by_short_name:
-        is_function = bool(listing("functions", name))
+        is_function = bool(listing("functions", name)) and not _has_literal_of_type(context, node)
         return node.schema in (None, "pg_catalog") and not (is_function or TYPES.by_short_name[name].is_pseudo)
     return context.names.type(parts) in context.dictionary.types
+
+
+def _has_literal_of_type(context: StatementContext, node: syntax.Call) -> bool:
+    """A string constant prefers a type to the function of its name. A multirange's constructor still takes a range."""
+    argument = node.args[0]
+    if not isinstance(argument, syntax.String):
+        return False
+    return not node.name.endswith("multirange") or context.literal_value(argument).lstrip().startswith("{")
 
 
 def _as_cast(node: syntax.Call) -> syntax.Cast:

@@ -1,7 +1,7 @@
 # The cluster holds the metadata and the charted data. Migrations, the API and the queries use different nodes.
 VERSION=6.1.0
 install() {
-    from_pypi apache-superset==$VERSION psycopg2-binary==2.9.13
+    from_pypi apache-superset==$VERSION psycopg2-binary==2.9.13 rich==13.9.4 cachetools==6.2.1 flask-caching==2.3.1
 }
 . "$(dirname "$0")/../common.sh"
 
