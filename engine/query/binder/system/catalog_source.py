@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import lru_cache
 from typing import Final
 
 from exdbsql.engine.query.binder.printing.deparse import ARGUMENTS_ID, deparse
@@ -9,6 +10,7 @@ from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.view_rules import Updatability
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.catalog.source import CatalogSource
+from exdbsql.engine.query.catalog.system_dictionary import system_dictionary
 from exdbsql.engine.query.catalog.view_text import with_column_names
 from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.collation_keys import result_collations
@@ -16,15 +18,17 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.base.statements import split_statements
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.base.tokens import tokenize, top_level
+from exdbsql.schema.catalogs.declarations import relations_in
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.access import PUBLIC, SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import shown_text
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.row_types import system_columns
+from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
@@ -63,9 +67,7 @@ class BoundSource(CatalogSource):
         self._updatability = Updatability(self.dictionary)
 
     def system(self, database: str = "") -> CatalogSource:
-        from exdbsql.engine.query.binder.system.system_source import system_source  # It extends this class.
-
-        return system_source(database, not database or self.access.is_member(self.role, SUPERUSER, inherited=True))
+        return _system_source(database, not database or self.access.is_member(self.role, SUPERUSER, inherited=True))
 
     def _query(self, name: str) -> str:
         return (self.dictionary.views.get(name) or self.dictionary.tables[name]).query or ""
@@ -170,3 +172,21 @@ class BoundSource(CatalogSource):
         query = self._statement_sql(resolver().resolved_query(self._query(name), self.dictionary))
         own, declared = ([c.name for c in columns] for columns in (self._query_columns(name), self.columns(name)))
         return f" {with_column_names(query, own, declared)};"
+
+
+class _SystemSource(BoundSource):
+    """Lists the system relations. A system view has declared columns and no query."""
+
+    def view_columns(self, name: str) -> tuple[Column, ...]:
+        _, schema, own = split_name(name)
+        return system_columns(relations_in(schema)[own])
+
+    def query_sql(self, name: str) -> str:
+        return ""
+
+
+@lru_cache(maxsize=8)
+def _system_source(database: str, is_owner: bool) -> BoundSource:
+    """The system relations, as their owner or another role sees them in a database of this name."""
+    path = SearchPath(user=SUPERUSER if is_owner else PUBLIC, default_database=database)
+    return _SystemSource(Names(system_dictionary(), path))

@@ -1,0 +1,36 @@
+"""The system relations as a dictionary of their own, so that the functions that list a user's tables list them too.
+
+That dictionary never changes. Its catalog rows are therefore built once per process, and not after each DDL.
+"""
+
+from functools import cache
+
+from exdbsql.schema.base.persistent_map import PersistentMap
+from exdbsql.schema.base.stored_names import stored_name
+from exdbsql.schema.catalogs.declarations import system_relations
+from exdbsql.schema.model.access import PUBLIC, SUPERUSER, Access, Acl, Grant, ObjectKey, initial_acl
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.row_types import system_columns
+from exdbsql.schema.model.table import Table, TableKind, View
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.standard_domains import STANDARD_DOMAINS
+
+
+@cache
+def system_dictionary() -> Dictionary:
+    """The tables, views and domains of both system schemas, with their privileges."""
+    tables, views, lists = {}, {}, {}
+    readable = Acl(SUPERUSER, initial_acl("table", SUPERUSER).grants | {Grant(PUBLIC, "SELECT", SUPERUSER)})
+    for one in system_relations().values():
+        name = stored_name("", one.schema, one.name)
+        if one.kind == "table":
+            tables[name] = Table(one.oid, name, TableKind.LOCAL, system_columns(one))
+        else:
+            views[name] = View(name, "SELECT")
+        if not one.is_restricted:
+            lists[ObjectKey(one.kind, name)] = readable
+    access = Access(objects=PersistentMap(lists))
+    types: dict[str, SqlType] = {one.name: one for one in STANDARD_DOMAINS.values()}
+    return Dictionary(
+        types=PersistentMap(types), tables=PersistentMap(tables), views=PersistentMap(views), access=access
+    )
