@@ -1,5 +1,6 @@
 """Implements ``pg_locks`` and ``pg_blocking_pids`` for the sessions of one node."""
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Final
@@ -89,14 +90,21 @@ def blocking_pids(database: SessionRegistry, pid: int) -> list[int]:
     """The sessions that hold a lock that conflicts with a session's request, or wait for one ahead of it."""
     sessions = database.sessions()
     awaited = next((session.coordination.awaited for session in sessions if session.pid == pid), None)
-    if awaited is None:
+    if awaited is None or not awaited[0][0].waits:  # NOWAIT and SKIP LOCKED wait only for the leader's answer.
         return []
     requests, waiter, is_behind = awaited[0], awaited[0][0].owner, False
     owners = set(database.locks.local.blockers(waiter))
     cluster = database.locks.cluster
-    for lock in () if owners or cluster is None else cluster.listing():  # the waiting ones are in order of arrival
+    locks = () if owners or cluster is None else cluster.listing()
+    held: dict[object, int] = defaultdict(int)
+    for lock in locks:
+        if lock.owner == waiter and lock.granted:
+            held[lock.space, lock.key] |= lock.mode
+    for lock in locks:  # the waiting ones are in order of arrival
         if lock.owner == waiter:
             is_behind |= not lock.granted
+        elif not lock.granted and held[lock.space, lock.key] & modes.CONFLICTS[lock.mode]:
+            continue  # A session overtakes those that wait for it.
         elif (lock.granted or not is_behind) and any(_conflicts(request, lock) for request in requests):
             owners.add(lock.owner)
     return sorted(session.pid for session in sessions if session.coordination.owner in owners)
