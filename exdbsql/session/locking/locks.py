@@ -208,12 +208,19 @@ class SessionLocks(StatementLocks):
 
     def _shared_reads(self, transaction: Transaction) -> ReadSet:
         reads: ReadSet = {}
-        for (store, key), row in self._shared.items():
+        for (locked, key), row in self._shared.items():
+            store = self._replacement(locked) if locked.dropped and transaction.takes_locks else locked
             if store.newest(key) != row:
                 raise constraints.read_conflict(store, key, None)
             if store not in transaction.by_table or key not in transaction.by_table[store].writes:
                 reads.setdefault(store, TableReads()).keys.add(key)
         return reads
+
+    def _replacement(self, store: TableStore) -> TableStore:
+        """The store that now has the same rows, or else `store`. ADD FOREIGN KEY does not wait for row locks."""
+        new = self._engine.tables_by_id.get(store.definition.id, store)
+        old, now = store.definition, new.definition
+        return new if (old.columns, old.key_positions) == (now.columns, now.key_positions) else store
 
     def count_conflict(self, conflict: ConflictError) -> None:
         """Add a conflict to the statistics, unless it was the last one added."""
