@@ -50,7 +50,8 @@ def activity_function(
     template, names = f"{name}(txn and txn.given_values.settings{slots})", ((name, run),)
     if isinstance(result, SqlType):
         return Function(name, args, result, template, names=names, **more)
-    return Function(name, args, TEXT, template, names=names, rows=result, **more | {"nullable": True})
+    more["nullable"] = True
+    return Function(name, args, TEXT, template, names=names, rows=result, **more)
 
 
 FUNCTIONS: Final = [
