@@ -173,7 +173,7 @@ def test_values_of_all_types_survive_a_file(files):
     values += ["""'{"a": [1.0, null]}'::jsonb""", "'{ }'::json", "ROW(a, s)", "t", "ARRAY[[f]]", "'1 mon'::interval"]
     values += ["'10.0.0.1/8'::inet", "md5(s)::uuid", "s::bytea", "'12:00'::time", "'t'::regclass"]
     with tables(20) as (con, move, _):
-        for name in ("citext", "hstore", "vector", "unaccent"):
+        for name in ("citext", "hstore", "ltree", "vector", "unaccent"):
             con.execute(f"CREATE EXTENSION {name}")
         con.commit()
         sql = f"SELECT {', '.join(values)} FROM t ORDER BY s"
