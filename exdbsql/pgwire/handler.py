@@ -110,7 +110,8 @@ class MessageHandler:
 
     def _fail(self, problem: Exception, kind: int) -> None:
         """Report the error of a message, and skip the messages before the next Sync."""
-        session, output, error, ending = self.session, self._output, _as_error(problem), self._executor.ending
+        session, output, error = self.session, self._output, _as_error(problem)
+        ending = self._executor.ending or session.terminated_by
         if self._series.plan is not None:
             error = self._series.fail(error)
         self._copying.abort(error.message)

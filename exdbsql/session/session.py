@@ -106,6 +106,7 @@ class Session:
     def __init__(self, database: SessionRegistry) -> None:
         self.pid, self.started = next(_pids) % (2**31 - 1) + 1, datetime.now(UTC)
         self.client: Client | None = None
+        self.terminated_by: Error | None = None
         self.unnamed_portal: Callable[[], str | None] = lambda: None
         self.may_use_files = True
         self.copying: CopyIn | None = None
@@ -322,6 +323,7 @@ class Session:
 
     def terminate(self, error: Error) -> None:
         """End the session without waiting, from any thread. A remote client receives the error."""
+        self.terminated_by = error
         if self.client is not None:
             self.client.disconnect(error)
         else:

@@ -60,3 +60,9 @@ def test_a_comment_on_a_domain_constraint_is_refused_by_name(con):
     con.execute("CREATE DOMAIN d int CONSTRAINT c CHECK (VALUE > 0)")
     with pytest.raises(exdbsql.NotSupportedError, match="ON DOMAIN"):
         con.execute("COMMENT ON CONSTRAINT c ON DOMAIN d IS 'positive'")
+
+
+def test_a_cast_gives_nested_empty_arrays_their_type(con):
+    assert column(con, "SELECT ARRAY[[], []]::int[]::text") == ["{}"]
+    with pytest.raises(exdbsql.DataError):
+        con.execute("SELECT ARRAY[[1], []]::int[]")

@@ -136,9 +136,9 @@ class Activity:
         if other is None:
             return False
         log.warning("role %r terminates session %d", self._session.settings.current_user, pid)
-        other.terminate(_terminated())
+        other.terminate(error := _terminated())
         if other is self._session:
-            raise _terminated()
+            raise error
         return not timeout_ms or self._await_end(other, timeout_ms)
 
     def _await_end(self, other: Session, timeout_ms: int) -> bool:

@@ -95,6 +95,8 @@ def test_a_session_can_end_itself(admin, client):
     connection, pid = client()
     with pytest.raises(ERRORS):
         connection.execute("SELECT pg_terminate_backend(pg_backend_pid())")
+    if isinstance(connection, psycopg.Connection):
+        assert connection.closed
     eventually(lambda: activity(admin, pid, "pid") is None)
 
 

@@ -80,10 +80,9 @@ def _to_records(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) ->
 def array_for(binder: ExpressionBinder, node: syntax.Array, target: SqlType) -> Expr:
     """``ARRAY[...]`` under a cast. Each element is cast by itself, so the elements need no common type."""
     assert target.element is not None
-    elements = [
-        array_for(binder, e, target) if isinstance(e, syntax.Array) and e.elements else binder.bind(e)
-        for e in node.elements
-    ]
+    if not node.elements:
+        return Const(target, False, Array())
+    elements = [array_for(binder, e, target) if isinstance(e, syntax.Array) else binder.bind(e) for e in node.elements]
     is_uniform = len({e.type for e in elements}) == 1 and not any(map(is_relative_constant, elements))
     if not is_uniform or any(isinstance(e, syntax.Parameter) for e in node.elements):
         nested = any(e.type is not None and e.type.is_array for e in elements)
