@@ -30,7 +30,7 @@ help:
 	@echo "make test-clients   run PostgreSQL's clients against three nodes; needs psql, pgbench, npm, Java and JDBC"
 	@echo "make test-applications  install third-party applications and run them on three nodes; APPLICATIONS selects some"
 	@echo "make test-integrations  test Dask, Arrow, pandas, polars and the status page; needs Chromium and promtool"
-	@echo "make conformance    run Django's, SQLAlchemy's and PostgreSQL's own test suites (docs/conformance.md)"
+	@echo "make conformance    run Django's, SQLAlchemy's, psycopg2's and PostgreSQL's own test suites (docs/conformance.md)"
 	@echo "make soak           run the soak tests, then randomized tests with new seeds until Ctrl-C"
 	@echo "make bench          compare with PostgreSQL, Galera and sqlite3, and rewrite docs/performance.md; SECTIONS selects some"
 	@echo "make bench-cluster  compare the commit rate of three nodes with other stores"
