@@ -34,6 +34,7 @@ from exdbsql.engine.txn.large import spilling
 from exdbsql.engine.txn.moved_rows import Origins
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.reads import Reads
+from exdbsql.engine.txn.reinsertions import Reinsertions
 from exdbsql.engine.txn.row_rules import row_rules
 from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
 from exdbsql.engine.txn.triggers.deferred import DeferredEvents, check_definitions_kept
@@ -118,6 +119,7 @@ class Transaction(Reads):
         statement_start: what a routine that is not volatile must read, or None if no running statement writes.
         deferred_events: the events of deferred triggers, or None.
         descriptors: the open large objects by number, or None. They may read earlier snapshots.
+        reinsertions: None until it opens an updatable cursor.
         trigger_depth: the number of triggers that are running.
         changing: the tables whose triggers are firing.
     """
@@ -142,6 +144,7 @@ class Transaction(Reads):
     waivers: list[Waiver] | None = None
     statement_start: "StatementStart | None" = None
     descriptors: dict[int, Any] | None = None
+    reinsertions: Reinsertions | None = None
     trigger_depth = 0
     changing: tuple[str, ...] = ()
     defers_key_change = has_spilled = is_bulk = False
@@ -189,6 +192,8 @@ class Transaction(Reads):
             return
         if store in self.by_table:
             overlay = self.by_table[store]
+            if self.reinsertions is not None:
+                self.reinsertions.note(overlay, rows, self.journal)
         else:
             overlay = self.by_table[store] = Overlay(store)
         if len(rows) >= BULK:

@@ -12,6 +12,7 @@ from exdbsql.common.result import Shape
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.query.semantics.scope import alias_of
 from exdbsql.engine.txn.moved_rows import moved_keys
+from exdbsql.engine.txn.reinsertions import Reinsertions
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name
@@ -51,6 +52,8 @@ class KeyChanges:
     def __init__(self, txn: Transaction, *, locks_rows: bool) -> None:
         self._txn, self._snapshot = ref(txn), txn.snapshot
         self._origins = {store.definition.id: dict(origins) for store, origins in txn.origins.items()}
+        self._reinsertions = txn.reinsertions = txn.reinsertions or Reinsertions()
+        self._opened_at = self._reinsertions.clock
         self._sees_others = not locks_rows and txn.isolation == READ_COMMITTED
         if self._sees_others:
             txn._database.snapshots.keep(self, txn.snapshot)
@@ -66,9 +69,16 @@ class KeyChanges:
             store = txn.table(one.name)
             if store in txn.origins and txn.origins[store].get(key, key) != self._origins.get(one.id, {}).get(key, key):
                 return True
+            if key in txn.origins.get(store, ()) and self._reinsertions.has(one.id, key, self._opened_at):
+                return True  # The row may have left its key and returned.
             if self._sees_others and store.moves and moved_keys(store, (key,), self._snapshot):
                 return True
         return False
+
+    def is_replaced(self, txn: Transaction, table: str, key: Key) -> bool:
+        """Whether the transaction has deleted the row, and inserted another with its key."""
+        tables = subtree_of(txn.dictionary, txn.dictionary.tables[table])
+        return any(self._reinsertions.has(one.id, key, self._opened_at) for one in tables)
 
 
 def keyed_query(sql: str, shape: Shape, names: Names, plan: Callable[[str], Any], *, in_routine: bool) -> KeyedQuery:

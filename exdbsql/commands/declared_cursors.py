@@ -297,8 +297,11 @@ def current_key(
     key = [row[at] for at in cursor.keys[definition.id]]
     for at, kind in enumerate(definition.columns[position].type for position in definition.key_positions):
         key[at] = kind.coerce(key[at]) if has_output_form(kind) else key[at]
-    if _has_left(cursor, txn, table, tuple(key) if key[1:] else key[0]):
+    stored = tuple(key) if key[1:] else key[0]
+    if _has_left(cursor, txn, table, stored):
         raise NotSupportedError("WHERE CURRENT OF is not supported after a change of the row's primary key")
+    if cursor.key_changes is not None and cursor.key_changes.is_replaced(txn, table, stored):
+        return (None,) * len(key)
     if changes_key:
         cursor.key_changed_at = cursor.position
     return tuple(key)

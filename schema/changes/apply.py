@@ -9,6 +9,7 @@ from exdbsql.schema.changes import routine_changes, trigger_changes
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.collation_changes import with_key_rules
 from exdbsql.schema.changes.composite_changes import with_current_types
+from exdbsql.schema.changes.domain_expressions import require_only_enums, without_domain_uses
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.extension_changes import EXTENSION_CHANGES
 from exdbsql.schema.changes.extension_uses import require_extensions
@@ -130,6 +131,10 @@ def _applied(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     if (steps := partition_steps(dictionary, stmt)) is not None:
         return steps.dictionary
     authorize_ddl(dictionary, stmt)
+    if isinstance(stmt, CreateDomain | AlterDomain):
+        require_only_enums(dictionary, stmt.new if isinstance(stmt, AlterDomain) else stmt.type)
+    if type(stmt) is DropType:
+        dictionary = without_domain_uses(dictionary, stmt.names, cascade=stmt.cascade)
     if type(stmt) is DropType and dictionary.routines:
         stmt = replace(stmt, names=with_multiranges(dictionary, stmt.names))
         dictionary = without_constructors(dictionary, stmt.names, cascade=stmt.cascade)

@@ -61,6 +61,8 @@ def _affected(dictionary: "Dictionary", renames: Mapping[str, Mapping[str, str]]
         parts, words = _AFFECTED[kind]
         found |= {(part, name) for name in names for part in parts if value_of(dictionary, part, name) is not None}
         found |= dictionary.dependents(*((word, name) for name in names for word in words))
+    for name in [key for part, key in found if part == "types"]:  # Columns and other types hold copies of a domain.
+        found.update(dictionary.structure.entries.get(("type", name), ()))
     return {entry for entry in found if entry[0] not in _FOLLOWING_LATER}
 
 

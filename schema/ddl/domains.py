@@ -9,7 +9,6 @@ from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.type_rules import require_domain, type_missing
 from exdbsql.schema.ddl.constraints import skip_expression, within
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
-from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.ddl.storage import read_collation
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterDomain, AlterType, CreateDomain, RenameType
@@ -17,14 +16,12 @@ from exdbsql.schema.model.domains import VALUE
 from exdbsql.schema.model.expressions import (
     check_expression,
     default_expression,
-    referenced_types,
 )
 from exdbsql.schema.model.references import referenced_relations
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
-from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.token_reader import TokenReader
-from exdbsql.schema.types.type_names import is_built_in, read_declared_type, unreserved_folder
+from exdbsql.schema.types.type_names import is_built_in, read_declared_type
 
 
 def read_create_domain(reader: TokenReader) -> CreateDomain:
@@ -94,7 +91,7 @@ def _with_default(reader: TokenReader, domain: Domain) -> Domain:
     start, end = skip_expression(reader)
     with within(reader, start):
         default = default_expression(reader.slice(start, end), domain.base)
-    return replace(domain, default=default and _independent(reader, domain, default))
+    return replace(domain, default=default and _independent(reader, default))
 
 
 def _with_constraint(reader: TokenReader, domain: Domain) -> Domain:
@@ -108,18 +105,13 @@ def _with_constraint(reader: TokenReader, domain: Domain) -> Domain:
     start, end = reader.inside_parentheses()
     with within(reader, start):
         expression = check_expression(reader.slice(start, end), "", (VALUE,))
-    check = DomainCheck(name, _independent(reader, domain, expression), not reader.accept("not", "valid"))
+    check = DomainCheck(name, _independent(reader, expression), not reader.accept("not", "valid"))
     return replace(domain, checks=tuple(sorted((*domain.checks, check))))
 
 
-def _independent(reader: TokenReader, domain: Domain, expression: str) -> str:
-    """The expression, which may name no user-defined types but those that the domain is made of."""
-    own = {one.name for one in user_types(domain.declared_base)}
-    if isinstance(reader, ResolvingReader):  # The statement is read again if a name is not the stored one.
-        own.update([bare_name(name) for name in own])
-    types = (name for name in referenced_types(expression) if name in reader.types or not unreserved_folder(name))
-    if referenced_relations(expression) or not all(name in own or is_built_in(name) for name in types):
-        raise reader.not_supported("a sequence or an unrelated user-defined type in the definition of a domain")
+def _independent(reader: TokenReader, expression: str) -> str:
+    if referenced_relations(expression):
+        raise reader.not_supported("a sequence or another relation in the definition of a domain")
     return expression
 
 

@@ -74,9 +74,9 @@ def dictionary_sql(dictionary: "Dictionary", *, with_triggers: bool = True) -> l
 
 
 def _types_sql(waiting: dict[str, SqlType], absent: set[str]) -> list[Item]:
-    """Take the types that need no row type of an `absent` table. A type follows those that it contains."""
+    """Take the types that need no row type of an `absent` table. A type follows those that it may name."""
     ready = [made for made in waiting.values() if absent.isdisjoint(_row_types(made))]
-    ready.sort(key=lambda made: len(list(user_types(made))))
+    ready.sort(key=lambda made: (len(list(user_types(made))), not made.is_enum))
     return [Item(f"{create_type_sql(waiting.pop(made.name))};", "types", made.name) for made in ready]
 
 

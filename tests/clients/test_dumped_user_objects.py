@@ -10,7 +10,7 @@ import pytest
 from benchmarks.postgres_server import PostgresServer
 
 TRANSCRIPTS = Path(__file__).parents[1] / "differential" / "transcripts"
-OTHERS = ["nested_domains", "user_collations", "user_ranges", "statistics_objects"]
+OTHERS = ["nested_domains", "enums_in_domains", "user_collations", "user_ranges", "statistics_objects"]
 NAMES = [
     pytest.param("user_operators", marks=pytest.mark.slow),
     *(pytest.param(one, marks=pytest.mark.soak) for one in OTHERS),

@@ -15,7 +15,7 @@ from exdbsql.engine.query.catalog import (
     types,
 )
 from exdbsql.engine.query.catalog.exclusions import exclusion_definition, exclusions
-from exdbsql.engine.query.catalog.object_descriptions import descriptions_in
+from exdbsql.engine.query.catalog.object_descriptions import described_relation, descriptions_in
 from exdbsql.engine.query.catalog.partition_functions import PartitionLookups
 from exdbsql.engine.query.catalog.procedures import Procedure, Procedures
 from exdbsql.engine.query.catalog.relations import descriptions
@@ -29,7 +29,7 @@ from exdbsql.schema.catalogs.declarations import (
     system_row_types,
 )
 from exdbsql.schema.errors import DataError, ProgrammingError
-from exdbsql.schema.model.oids import RESERVED_DATABASES
+from exdbsql.schema.model.oids import FIRST_USER_OID, RESERVED_DATABASES
 from exdbsql.schema.model.row_security import is_restricted
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES
@@ -147,14 +147,19 @@ class Lookups(PartitionLookups, ObjectFunctions):
         return self._source.query_sql(name) if name in self._source.only([name]).queries else None
 
     def pg_describe_object(self, catalog: int, oid: int, part: int) -> str | None:
-        """The kind and name of an object. Only the kinds that an extension has are supported, and they have no parts."""
+        """The kind and name of an object. `part` is the number of a column, or 0."""
         name = self.name("regclass", catalog)
+        if not (catalog or oid):
+            return None
+        if name == "pg_class":
+            source = self._source if oid >= FIRST_USER_OID else self._source.system("")
+            return described_relation(source, self.name, oid, part)
         if name == "pg_proc":
             return self._of_routine(oid, lambda one: f"function {self._procedures.signature(one)}")
         if name == "pg_type":
             return (shown := types.type_name(self._source, oid)) and f"type {shown}"
         if name not in self._shown:
-            self._shown[name] = descriptions_in(self._source, name, partial(self.name, "regtype"))
+            self._shown[name] = descriptions_in(self._source, name, self.name)
         return self._shown[name].get(oid)
 
     def obj_description(self, transaction: Any, oid: int, catalog: str | None = None) -> str | None:

@@ -7,7 +7,7 @@ from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.functions.standard_casts import STRINGS
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CIDR, INET, INTEGER, TEXT
 from exdbsql.schema.values.conversion import out_of_range
 from exdbsql.schema.values.inet import Inet
@@ -40,6 +40,13 @@ def _difference(left: Inet, right: Inet) -> Any:
     return BIGINT.coerce(left.address - right.address)
 
 
+def _abbreviated(network: Inet) -> str:
+    """The text of a cidr without the groups behind its prefix."""
+    if network.width == 32:
+        return f"{'.'.join(network.host.split('.')[: max(1, (network.prefix + 7) // 8)])}/{network.prefix}"
+    raise NotSupportedError("abbrev of an IPv6 cidr is not supported", hint="Cast the value to inet.")
+
+
 def _merge(left: Inet, right: Inet) -> Any:
     _require_same_family(left, right)
     common = left.width - (left.address ^ right.address).bit_length()
@@ -52,6 +59,8 @@ _CASTS: Final = [
     *(Cast.by(INET, t, CastContext.ASSIGNMENT, "inet_to_text", lambda v: f"{v.host}/{v.prefix}") for t in STRINGS),
 ]
 FUNCTIONS: Final = [
+    Function.by("abbrev", (INET,), TEXT, INET.format),
+    Function.by("abbrev", (CIDR,), TEXT, _abbreviated),
     Function.by("host", (INET,), TEXT, lambda v: v.host),
     Function.by("masklen", (INET,), INTEGER, lambda v: v.prefix),
     Function.by("family", (INET,), INTEGER, lambda v: 4 if v.width == 32 else 6),

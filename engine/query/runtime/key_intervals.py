@@ -34,6 +34,8 @@ _NEARBY: Final = (timedelta(hours=-25), timedelta(0), timedelta(hours=25))
 
 def intervals(test: KeyTest, value: Any) -> list[Interval]:
     """At least the column values that pass a test. For a list, `value` is a collection."""
+    if test.op == "NOT IN":
+        return _gaps(_union([point(one) for one in yielding(value) if one is not None]))
     if test.is_list:
         return _union([_interval(test, one) for one in yielding(value) if one is not None])
     if value is None:
@@ -81,6 +83,12 @@ def _union(some: Iterable[Interval]) -> list[Interval]:
         else:
             found.append((start, stop))
     return found
+
+
+def _gaps(points: list[Interval]) -> list[Interval]:
+    """The values outside of a list. NULL passes NOT IN only for an empty list."""
+    edges = [LOWEST, *(edge for one in points for edge in one), HIGHEST]
+    return list(zip(edges[::2], edges[1::2], strict=True)) if points else EVERYTHING
 
 
 def intersection(left: list[Interval], right: list[Interval]) -> list[Interval]:

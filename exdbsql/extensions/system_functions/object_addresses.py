@@ -16,6 +16,7 @@ class _Kind(NamedTuple):
 
     Attributes:
         owner: the table or domain within which the name is unique.
+        details: the further values that identify an object.
     """
 
     catalog: str
@@ -23,6 +24,7 @@ class _Kind(NamedTuple):
     schema: str = "0"
     condition: str = "true"
     owner: str = "0"
+    details: str = "NULL"
 
 
 class _Object(NamedTuple):
@@ -40,6 +42,9 @@ _RELATIONS: Final = {
     "table": "rp", "index": "iI", "sequence": "S", "view": "v", "materialized view": "m", "composite type": "c",
 }  # fmt: skip
 _ROUTINES: Final = {"function": "fw", "procedure": "p", "aggregate": "a"}
+_METHOD: Final = "(SELECT amname FROM pg_catalog.pg_am a WHERE a.oid = {})"
+_GRANTED_ON: Final = {"r": "tables", "S": "sequences", "f": "functions", "T": "types", "n": "schemas"}
+_LISTED_IN: Final = {"pg_authid": "pg_roles", "pg_largeobject": "pg_largeobject_metadata"}
 _KINDS: Final = {
     **{k: _Kind("pg_class", "relname", "relnamespace", f"relkind::text ~ '[{v}]'") for k, v in _RELATIONS.items()},
     **{k: _Kind("pg_proc", "proname", "pronamespace", f"prokind::text ~ '[{v}]'") for k, v in _ROUTINES.items()},
@@ -47,6 +52,17 @@ _KINDS: Final = {
     "collation": _Kind("pg_collation", "collname", "collnamespace"),
     "text search configuration": _Kind("pg_ts_config", "cfgname", "cfgnamespace"),
     "text search dictionary": _Kind("pg_ts_dict", "dictname", "dictnamespace"),
+    "text search parser": _Kind("pg_ts_parser", "prsname", "prsnamespace"),
+    "text search template": _Kind("pg_ts_template", "tmplname", "tmplnamespace"),
+    "statistics object": _Kind("pg_statistic_ext", "stxname", "stxnamespace"),
+    "operator": _Kind("pg_operator", "oprname", "oprnamespace", details="oprleft, oprright"),
+    "operator class": _Kind("pg_opclass", "opcname", "opcnamespace", details=_METHOD.format("opcmethod")),
+    "operator family": _Kind("pg_opfamily", "opfname", "opfnamespace", details=_METHOD.format("opfmethod")),
+    "cast": _Kind("pg_cast", "''", details="castsource, casttarget"),
+    "default acl": _Kind(
+        "pg_default_acl", "pg_catalog.pg_get_userbyid(defaclrole)", "defaclnamespace", details="defaclobjtype::text"
+    ),
+    "large object": _Kind("pg_largeobject", "oid::text"),
     "table constraint": _Kind("pg_constraint", "conname", "connamespace", "conrelid <> 0", "conrelid"),
     "domain constraint": _Kind("pg_constraint", "conname", "connamespace", "contypid <> 0", "contypid"),
     "default value": _Kind("pg_attrdef", "adnum", owner="adrelid"),
@@ -64,7 +80,7 @@ _KINDS: Final = {
 
 
 def _from(how: _Kind) -> str:
-    return f"FROM pg_catalog.{how.catalog.replace('pg_authid', 'pg_roles')} WHERE {how.condition}"
+    return f"FROM pg_catalog.{_LISTED_IN.get(how.catalog, how.catalog)} WHERE {how.condition}"
 
 
 def _dotted(names: tuple[str, ...]) -> str:
@@ -78,15 +94,19 @@ def _find(transaction: Any, catalog: int, oid: int, column: int = 0) -> _Object 
         raise NotSupportedError(f"identifying the objects of {name} is not supported")
     for kind, how in kinds.items():
         schema = f"(SELECT nspname FROM pg_catalog.pg_namespace n WHERE n.oid = {how.schema})"
-        sql = f"SELECT {schema}, {how.name}, {how.owner} {_from(how)} AND oid = $1"
+        sql = f"SELECT {schema}, {how.name}, {how.owner}, {how.details} {_from(how)} AND oid = $1"
         for row in query_rows(sql, [OID], transaction, oid):
-            found = _owned(transaction, kind, *row) if row[2] else _named(transaction, kind, oid, *row[:2])
+            if row[3] is not None:
+                return _detailed(transaction, kind, row[0], row[1], row[3:])
+            found = _owned(transaction, kind, *row[:3]) if row[2] else _named(transaction, kind, oid, *row[:2])
             return _column(transaction, found, oid, column) if found and column else found
     return None
 
 
 def _named(transaction: Any, kind: str, oid: int, schema: str | None, name: str) -> _Object:
     names = (schema, name) if schema else (name,)
+    if kind == "large object":
+        return _Object(kind, None, None, name, names)
     if kind == "type":
         return _Object(kind, schema, name, text := _type_identity(transaction, oid), (text,))
     if kind in _ROUTINES:
@@ -94,6 +114,20 @@ def _named(transaction: Any, kind: str, oid: int, schema: str | None, name: str)
         args = tuple(_type_identity(transaction, one) for (one,) in types)
         return _Object(kind, schema, None, f"{_dotted(names)}({','.join(args)})", names, args)
     return _Object(kind, schema, name, _dotted(names), names)
+
+
+def _detailed(transaction: Any, kind: str, schema: Any, name: str, details: tuple[Any, ...]) -> _Object:
+    if kind == "default acl":
+        place = f" in schema {quote_name(schema)}" if schema else ""
+        identity = f"for role {quote_name(name)}{place} on {_GRANTED_ON[details[0]]}"
+        return _Object(kind, None, None, identity, (name, schema) if schema else (name,), details)
+    if kind not in ("cast", "operator"):
+        return _Object(kind, schema, name, f"{_dotted((schema, name))} USING {details[0]}", (*details, schema, name))
+    types = tuple(_type_identity(transaction, one) for one in details if one)
+    if kind == "cast":
+        return _Object(kind, None, None, f"({' AS '.join(types)})", types[:1], types[1:])
+    identity = f"{quote_name(schema)}.{name}({','.join(('NONE', *types)[-2:])})"
+    return _Object(kind, schema, None, identity, (schema, name), types)
 
 
 def _type_identity(transaction: Any, oid: int) -> str:
@@ -165,6 +199,16 @@ def _search(kind: str, how: _Kind, names: tuple[str, ...], args: tuple[str, ...]
         return f"{select} oid = $1::regnamespace", _dotted(names)
     if kind == "domain constraint":
         return f"{select} contypid = $1::regtype AND conname = $2", ".".join(names), ".".join(args)
+    if kind == "operator":
+        return f"{select} oid = $1::regoperator", f"{'.'.join(filter(None, last))}({','.join(args)})"
+    if kind == "cast":
+        return f"{select} castsource = $1::regtype AND casttarget = $2::regtype", ".".join(names), ".".join(args)
+    if kind == "default acl":
+        sql = f"{select} {how.name} = $1 AND {how.schema} = $2::regnamespace AND {how.details} = $3"
+        return sql, names[0], _dotted(names[1:]) or "-", "".join(args)
+    if kind in ("operator class", "operator family"):  # The first name is that of the access method.
+        sql, *values = _search("", how, names[1:] or ("",), ())
+        return f"{sql} AND {how.details} = ${len(values) + 1}", *values, names[0]
     if how.owner != "0":
         return f"{select} {how.owner} = $1::regclass AND {how.name} = $2", *last
     if len(names) > 1:

@@ -335,6 +335,8 @@ class ExpressionBinder:
             strangers = [stranger(self.context, part, c.type or TEXT) for part, c in zip(nodes, columns, strict=True)]
             values = [found or self.bind(part) for found, part in zip(strangers, nodes, strict=True)]
             skip = {i for i, found in enumerate(strangers) if found is not None}
+        for value, column in zip(values, columns, strict=True):
+            user_operators.require_built_in(self, "=", value, Const(column.type, True, None))
         args, plan = comparable_with_query(self.context, node, "=", values, plan, skip)
         if used_rels(plan) and once.must_be_repeated(*args):
             return quantifiers.row_by_row(

@@ -15,7 +15,7 @@ from exdbsql.engine.partitions.bounds import is_padded
 from exdbsql.engine.partitions.indexes import common_signatures, counterparts, signatures
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree
 from exdbsql.engine.query.ir import plan as p
-from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, Logical
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InArray, InList, Logical, Not
 from exdbsql.engine.query.ir.volatility import is_volatile
 from exdbsql.engine.query.rules.access.access_paths import best_path
 from exdbsql.engine.query.rules.access.candidate_indexes import KeyPart, partition_key
@@ -84,6 +84,7 @@ def _pruning(conditions: Conditions, parts: Sequence[KeyPart]) -> p.Pruning:
     if any(isinstance(one, Const) and not one.value for one in conditions.filters):
         return _NO_LEAF
     tests = [test for at, part in enumerate(parts) for test in _tests(conditions, at, part)]
+    tests += [test for at, part in enumerate(parts) for test in _exclusions(conditions, at, part)]
     ors = [tuple(_pruning(arm, parts) for arm in arms) for _, arms in conditions.disjunctions]
     return p.Pruning(tuple(tests), tuple(arms for arms in ors if p.Pruning() not in arms))
 
@@ -97,6 +98,14 @@ def _tests(conditions: Conditions, at: int, part: KeyPart) -> Iterator[p.KeyTest
         if one.op in _OPERATORS and one.field is None:
             op = "IS" if one.op == "==" and is_null_value(one.value) else one.op
             yield p.KeyTest(at, op, one.value, one.is_list, one.cast, has_padding and op[0] not in "<>")
+
+
+def _exclusions(conditions: Conditions, at: int, part: KeyPart) -> Iterator[p.KeyTest]:
+    """The tests for NOT IN. They need the key itself, because a cast or padding makes a list inexact."""
+    negated = (one.arg for one in conditions.filters if isinstance(one, Not))
+    lists = [one for one in negated if isinstance(one, InList | InArray) and part.is_same(one.arg)]
+    for one in () if is_padded(part.expr.known_type) else Conditions(conditions.rel, lists).on(part):
+        yield p.KeyTest(at, "NOT IN", one.value, True)
 
 
 def _is_trimmed(restriction: Restriction, part: KeyPart) -> bool:
