@@ -8,7 +8,6 @@ With waiting locks, :mod:`exdbsql.engine.ddl.rebase` follows the DDL that others
 """
 
 from collections.abc import Iterable
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -28,6 +27,7 @@ from exdbsql.engine.txn.foreign_keys import Reference, relinked
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.sequences import UNUSED, restarted_by
 from exdbsql.engine.txn.writes.references import check_parents
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement

@@ -88,7 +88,7 @@ def empty_index(store: TableStore, definition: IndexDef, dictionary: Dictionary)
 
 def _index_recipe(table: Table, definition: IndexDef, dictionary: Dictionary) -> object:
     """Return all that determines the entries of an index, besides the rows."""
-    columns = [replace(column, default=None) for column in table.columns]
+    columns = [column if column.default is None else replace(column, default=None) for column in table.columns]
     return (
         definition,
         columns,

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
+from operator import itemgetter
 from time import time
 from typing import Any, Final
 
@@ -101,7 +102,7 @@ class OpenCursor:
     def shown(self, rows: list[Row]) -> list[Row]:
         """The rows without their hidden keys."""
         width = len(self.shape.columns or ())
-        return [row[:width] for row in rows] if self.keys and rows and len(rows[0]) > width else rows
+        return list(map(itemgetter(slice(width)), rows)) if self.keys and rows and len(rows[0]) > width else rows
 
     def result(self, session: CommandSession) -> ResultRows:
         """The result of the query."""
@@ -232,7 +233,8 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         query = keyed_query(statement.query, planned.shape, session.names, plan, in_routine=False)
     shape, first, _, more = session.open_query(query.sql, statement.parameters, scrolls=bool(statement.scroll))
     if query.plan is not None and shape.columns:
-        shape = Shape(shape.kind, shape.columns[: len(planned.shape.columns or ())])
+        shown = shape.columns[: len(planned.shape.columns or ())]
+        shape = planned.shape if shown == planned.shape.columns else Shape(shape.kind, shown)
     backward = statement.scroll is not False
     rows = ResultRows(first or [], more, _history_bytes(session, statement) if backward and more else 0)
     if isinstance(more, FilePages):

@@ -24,13 +24,13 @@ def stored_name(database: str, schema: str, name: str) -> str:
 
 def split_name(stored: str) -> tuple[str, str, str]:
     """The database, schema and own name."""
-    prefix = STORED_PREFIX.match(stored)
+    prefix = STORED_PREFIX.match(stored) if SEPARATOR in stored else None
     return ("", PUBLIC_SCHEMA, stored) if prefix is None else (prefix[1], prefix[2], stored[prefix.end() :])
 
 
 def bare_name(stored: str) -> str:
     """An object's own name."""
-    return split_name(stored)[2]
+    return split_name(stored)[2] if SEPARATOR in stored else stored
 
 
 def temporary_name(name: str) -> str:

@@ -36,6 +36,8 @@ def with_seeds(before: "Dictionary", made: "Dictionary", statement: DdlStatement
     for listed in (_objects, _members):  # The key of a member contains the seed of its owner.
         old = _listed(listed, before, [(part, key, value) for part, key, value, _ in changes])
         new = _listed(listed, made, [(part, key, value) for part, key, _, value in changes])
+        if old.keys() == new.keys():
+            continue
         removed = {key: place for key, place in old.items() if key not in new}
         added = {key: place for key, place in new.items() if key not in old}
         former = _former_keys(removed, added) if may_rename and removed else {}

@@ -1,8 +1,8 @@
 """Gives the names that DDL never qualifies, such as those of constraints and rename targets, their object's schema."""
 
-from dataclasses import replace
 from typing import Any
 
+from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.stored_names import sibling_name
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model import ddl_statements as ddl

@@ -66,6 +66,8 @@ class TokenReader:
 
     def accept(self, *words: str) -> bool:
         """Consumes these keywords if they come next, and says whether they did."""
+        if words and self._next < len(self._tokens) and self._tokens[self._next].value != words[0]:
+            return False  # The parsers try many keywords in turn.
         if not self.next_is(*words):
             return False
         self._next += len(words)

@@ -45,6 +45,7 @@ class Lookups(PartitionLookups, ObjectFunctions):
         super().__init__(source)
         self._names = source.names
         self._shown: dict[str, Mapping[int, str]] = {}
+        self._visible_relations: dict[int, bool] = {}
 
     def _of_routine(self, oid: int, describe: Callable[[Procedure], _T]) -> _T | None:
         found = self._procedures.find(oid)
@@ -193,9 +194,9 @@ class Lookups(PartitionLookups, ObjectFunctions):
 
     def pg_table_is_visible(self, oid: int) -> bool | None:
         """Whether the search path finds a relation."""
-        if name := self.relation(oid):
-            return self._names.is_visible(name)
-        return None
+        if oid not in self._visible_relations and (name := self.relation(oid)):
+            self._visible_relations[oid] = self._names.is_visible(name)
+        return self._visible_relations.get(oid)
 
     def pg_type_is_visible(self, oid: int) -> bool | None:
         """Whether the search path finds a type."""

@@ -33,13 +33,14 @@ _ACTIONS: Final = {"NO ACTION": "a", "RESTRICT": "r", "CASCADE": "c", "SET NULL"
 
 
 def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, columns: int) -> dict[str, Any]:
-    is_temporary = source.schema(name) == TEMPORARY_SCHEMA
+    oid, schema = source.oid_of.relation(name), source.schema(name)
+    is_temporary = schema == TEMPORARY_SCHEMA
     security = security_of(source.dictionary, name)
     return row(
-        oid=source.oid_of.relation(name), relname=bare_name(name), relnamespace=source.namespace(name),
+        oid=oid, relname=bare_name(name), relnamespace=source.namespace_oid(schema),
         reltype=source.oid_of.row_types(name)[0] if kind in "rmv" else 0,
         relowner=roles.owner_id(source.access, key), relam=2 if kind in "rm" else 0,
-        relfilenode=source.oid_of.relation(name), reltuples=-1.0, relpersistence="t" if is_temporary else "p", relkind=kind,
+        relfilenode=oid, reltuples=-1.0, relpersistence="t" if is_temporary else "p", relkind=kind,
         relnatts=columns, relhasrules=kind in "vm", relispopulated=True, relhastriggers=name in source.triggered_relations,
         relrowsecurity=security.is_enabled, relforcerowsecurity=security.is_forced,
         relreplident="d" if kind in "rm" else "n",

@@ -197,8 +197,8 @@ def events_of(change: Change) -> tuple[Event, ...]:
 def as_tuple(value: Any) -> Any:
     """Convert the parts of a change to tuples, which `walk` can enter."""
     if type(value) in STATEMENT_FIELDS:
-        value = tuple(getattr(value, name) for name in STATEMENT_FIELDS[type(value)])
-    return tuple(map(as_tuple, value)) if isinstance(value, tuple) else value
+        value = tuple([getattr(value, name) for name in STATEMENT_FIELDS[type(value)]])
+    return tuple(map(as_tuple, value)) if isinstance(value, tuple) and value else value
 
 
 @dataclass(slots=True)
