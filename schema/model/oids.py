@@ -57,11 +57,11 @@ class Oids:
     __slots__ = ("_seeds",)
 
     def __init__(self, seeds: Mapping[Any, str]) -> None:
-        self._seeds = seeds
+        self._seeds = seeds or {}  # Most dictionaries have none, and a dict answers sooner.
 
     def seed(self, kind: str, owner: str, name: str) -> str:
         """The seed of the object with a `SeedKey`."""
-        return self._seeds.get((kind, owner, name), name) if self._seeds else name
+        return self._seeds.get((kind, owner, name), name)
 
     def owner_seed(self, name: str) -> str:
         """The seed of a type, table or view."""

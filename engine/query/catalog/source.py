@@ -50,6 +50,7 @@ class CatalogSource(ABC):
         self.scope: frozenset[str] | None = None
         self.key: object = None
         self._routine_types: dict[str, SqlType] = {}
+        self._namespace_oids: dict[str, int] = {}
         self._parts: dict[tuple[frozenset[str], object], CatalogSource] = {}
         self._results: dict[object, Any] = {}
 
@@ -293,7 +294,9 @@ class CatalogSource(ABC):
 
     def namespace_oid(self, name: str) -> int:
         """The OID of a schema, given its own name."""
-        return self.oid_of.schema(self.names.path.database, name)
+        if name not in self._namespace_oids:
+            self._namespace_oids[name] = self.oid_of.schema(self.names.path.database, name)
+        return self._namespace_oids[name]
 
     def database_name(self, stored: str) -> object:
         """A database's name as the value of a row."""
