@@ -19,25 +19,21 @@ TABLES = {
     "plain": "Plain table",
     "by_range": f"{PARTITIONS} range partitions",
     "by_hash": f"{PARTITIONS} hash partitions",
-    "large_keys": f"{PARTITIONS} hash partitions, keys too large to remember their hashes",
     "secured": "Policy with `current_setting`",
 }
-STRATEGIES = {"by_range": "RANGE", "by_hash": "HASH", "large_keys": "HASH"}
-FIRST_KEYS = dict.fromkeys(TABLES, 0) | {"large_keys": 10**9}
 
 
 def setup(rows: int) -> Iterator[str]:
     step = rows // PARTITIONS + 1
     for table in TABLES:
-        clause = f"PARTITION BY {STRATEGIES[table]} (id)" if table in STRATEGIES else ""
+        clause = f"PARTITION BY {table.removeprefix('by_')} (id)" if table.startswith("by_") else ""
         yield f"CREATE TABLE {table} (id integer PRIMARY KEY, tenant integer NOT NULL, note text) {clause}"
     for at in range(PARTITIONS):
         yield f"CREATE TABLE range_{at} PARTITION OF by_range FOR VALUES FROM ({at * step}) TO ({at * step + step})"
-        for name in ("by_hash", "large_keys"):
-            yield f"CREATE TABLE {name}_{at} PARTITION OF {name} FOR VALUES WITH (MODULUS {PARTITIONS}, REMAINDER {at})"
+        yield f"CREATE TABLE hash_{at} PARTITION OF by_hash FOR VALUES WITH (MODULUS {PARTITIONS}, REMAINDER {at})"
     yield "CREATE ROLE application"
-    for table, first in FIRST_KEYS.items():
-        yield f"INSERT INTO {table} SELECT {first} + n, mod(n, 10), 'note ' || n FROM generate_series(0, {rows - 1}) n"
+    for table in TABLES:
+        yield f"INSERT INTO {table} SELECT n, mod(n, 10), 'note ' || n FROM generate_series(0, {rows - 1}) n"
         yield f"GRANT SELECT ON {table} TO application"
     yield "ALTER TABLE secured ENABLE ROW LEVEL SECURITY"
     yield "CREATE POLICY own ON secured USING (tenant = current_setting('app.tenant')::integer)"
@@ -54,9 +50,8 @@ def measure(connection: Any, placeholder: str, options: argparse.Namespace) -> d
     for _ in range(options.rounds):
         keys = [generator.randrange(0, options.rows, 10) for _ in range(LOOKUPS)]
         for table, found in times.items():
-            own = [FIRST_KEYS[table] + key for key in keys]
             query, start = f"SELECT note FROM {table} WHERE id = {placeholder}", time.perf_counter()
-            results = [cursor.execute(query, (key,)).fetchone() for key in own]
+            results = [cursor.execute(query, (key,)).fetchone() for key in keys]
             found.append((time.perf_counter() - start) / LOOKUPS)
             if results != [(f"note {key}",) for key in keys]:
                 raise SystemExit(f"wrong result from {table}")

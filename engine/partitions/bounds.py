@@ -12,7 +12,6 @@ from typing import Any, Final, TypeVar
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.keys import canonical
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.engine.partitions.known_remainders import MAX_MODULUS, RECENT_KEYS, integer_router
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import ancestors_of, key_as_index, partitions_of
@@ -28,6 +27,8 @@ RangeEnd = tuple[tuple[Any, ...], ...]
 """For each key part: ``(0, value)``, `MINVALUE` or `MAXVALUE`."""
 MINVALUE: Final = (Unbounded.MINVALUE.value,)
 MAXVALUE: Final = (Unbounded.MAXVALUE.value,)
+_RECENT_KEYS: Final = 1024
+"""A hash takes longer than the lookup of a row, and keys such as tenants repeat."""
 
 
 class Bounds(ABC):
@@ -131,9 +132,6 @@ class HashBounds(Bounds):
         for modulus, remainder, name in self._owners:
             by_modulus.setdefault(modulus, {})[remainder] = targets[name]
         moduli = tuple(by_modulus.items())
-        if len(self.types) == 1 and self.types[0].is_integer and (largest := max(by_modulus, default=1)) <= MAX_MODULUS:
-            owners = {at: targets[name] for step, first, name in self._owners for at in range(first, largest, step)}
-            return integer_router(hash_of, [owners.get(at, default) for at in range(largest)])
 
         def route(*key: Any) -> T | None:
             code = hash_of(*key)
@@ -143,7 +141,7 @@ class HashBounds(Bounds):
             return default
 
         is_narrow = all(kind.is_integer or kind.name == "uuid" for kind in self.types)
-        return lru_cache(RECENT_KEYS)(route) if is_narrow else route
+        return lru_cache(_RECENT_KEYS)(route) if is_narrow else route
 
 
 _STRATEGIES: Final[dict[str, Callable[[Dictionary, Table], Bounds]]] = {
