@@ -27,6 +27,7 @@ from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, EXPLICIT, IMPLICIT, PROBE, TableLocks
 from exdbsql.schema.errors import ClusterError, Error, OperationalError
+from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.locking.lock_manager import LockManager, Locks
 
@@ -158,16 +159,15 @@ class LockOwner:
         return not self.contested or self._lock_contested(wanted)
 
     def _lock_contested(self, wanted: TableLocks) -> bool:
-        tables = frozenset(lock for lock in wanted if not self._is_sequence(lock[0]))
-        if tables != wanted and (requests := self.manager.weak.to_request(self._holder, tables)):
-            # The holder of a table may go on to alter its sequence, so the statement must wait without that lock.
-            self.weak[tables] = None
+        """Wait without the statement's uncontested locks, because the holder may go on to a partition or a sequence."""
+        is_granted = True
+        while is_granted and (requests := self.manager.weak.to_request(self._holder, wanted)):
             del self.weak[wanted]
+            self.weak[frozenset((_relation_of(one), one.mode) for one, _ in requests)] = None
             self._unlock_weak_from(len(self.weak))
-            if not self._request_weak(requests):
-                return False
+            is_granted = self._request_weak(sorted(requests, key=lambda pair: self._lock_order(pair[0])))
             self.weak[wanted] = None
-        return self._request_weak(self.manager.weak.to_request(self._holder, wanted))
+        return is_granted
 
     def _is_replicated(self, relation_id: int) -> bool:
         store = self._engine.tables_by_id.get(relation_id)
@@ -175,6 +175,12 @@ class LockOwner:
 
     def _is_sequence(self, relation_id: int) -> bool:
         return self._engine.dictionary.sequence_by_id(relation_id) is not None
+
+    def _lock_order(self, request: LockRequest) -> float:
+        """Parents precede their partitions, and sequences come last, as in DDL."""
+        dictionary = self._engine.dictionary
+        table = dictionary.table_by_id(_relation_of(request))
+        return inf if table is None else len(ancestors_of(dictionary, table))
 
     def _request_weak(self, requests: Iterable[tuple[LockRequest, bool]]) -> bool:
         for request, cluster_wide in requests:
@@ -392,6 +398,12 @@ class LockOwner:
         self.manager.note_mode(self.owner, waits=False)
         for locks in self._used_for_session:
             locks.release(self.owner, session_ends=True)
+
+
+def _relation_of(weak_request: LockRequest) -> int:
+    (relation_id,) = weak_request.keys
+    assert isinstance(relation_id, int)
+    return relation_id
 
 
 def lock_timeout() -> OperationalError:

@@ -136,3 +136,37 @@ def test_a_row_that_no_longer_qualifies_after_the_wait_stays_locked(database, se
     one.commit()
     assert (waiter.switch()[2], schedule.waits) == (0, 1)
     assert [lock.key for lock in database.locks.listing() if lock.space[0] == "row"] == [1]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_partition_maintenance_causes_no_deadlock(database, sessions, monkeypatch, seed):
+    admin = sessions[0]
+    admin.run("CREATE TABLE older (k integer)")
+    admin.run("CREATE TABLE p (k integer) PARTITION BY LIST (k)")
+    admin.run("ALTER TABLE p ATTACH PARTITION older FOR VALUES IN (-1)")
+    admin.run("CREATE TABLE p0 PARTITION OF p FOR VALUES IN (0)")
+    schedule, users = Schedule(monkeypatch, seed), set()
+
+    def maintain():
+        for k in range(5):
+            admin.run("BEGIN")
+            create = f"CREATE TABLE p{k + 1} PARTITION OF p FOR VALUES IN ({k + 1})"
+            for sql in (create, f"DROP TABLE p{k}", "LOCK p", "LOCK c"):
+                admin.run(sql)
+                schedule.main.switch()
+                assert not users
+            admin.commit()
+
+    def client(session):
+        for _ in range(10):
+            session.run("BEGIN")
+            session.run("INSERT INTO p SELECT -1 FROM c WHERE id = 1")
+            users.add(session)
+            schedule.main.switch()
+            users.remove(session)
+            session.commit()
+
+    schedule.run([maintain, *(lambda one=one: client(one) for one in sessions[1:])])
+    assert schedule.waits > 5
+    assert admin.run("SELECT count(*) FROM p")[1] == [(40,)]
+    assert database.locks.listing() == []

@@ -97,14 +97,19 @@ class TableSession(Session):
     def lock_weakly(self, wanted):
         self.holder.entries[wanted] = None
         requests = [request for request, _ in self.weak.to_request(self.holder, wanted)]
-        self.request_in_turn(requests, {(RELATIONS, table, mode) for table, mode in wanted})
+        if not requests:
+            self.hold({(RELATIONS, table, mode) for table, mode in wanted})
+            return
+        del self.holder.entries[wanted]
+        self.holder.entries[frozenset((*request.keys, request.mode) for request in requests)] = None
+        self.request_in_turn(requests, wanted)
 
-    def request_in_turn(self, requests, locks):
+    def request_in_turn(self, requests, wanted):
         if requests:
-            then = partial(self.request_in_turn, requests[1:], locks)
+            then = partial(self.request_in_turn, requests[1:], wanted)
             self.later(partial(self.request, requests[:1], then), 3)
         else:
-            self.hold(locks)
+            self.lock_weakly(wanted)
 
     def lock(self, *parts):
         waits, requests = self.world.rng.random() < 0.85, []
