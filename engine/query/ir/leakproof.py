@@ -34,6 +34,9 @@ _LEAKPROOF: Final = (
     Logical,
     Not,
 )
+_NEVER_FAIL: Final = ("collation_key({0}, {1})", "leaf_oids[{0}]", "{0}.rstrip(' ')", "{0}.startswith({1})")
+"""The templates for a comparison under a collation, ``tableoid``, a comparison of ``char(n)`` and ``starts_with``."""
+_BEHIND_BARRIER: Final = "behind barrier"
 
 
 def is_leakproof(condition: Expr, rel: int) -> bool:
@@ -45,11 +48,18 @@ def behind_barrier(condition: Expr, rel: int) -> Expr:
     """A condition for a scan that hides rows. Unless it is leakproof, it gets a form that no access path can use."""
     if is_leakproof(condition, rel):
         return condition
-    return Call(condition.type, condition.nullable, "behind barrier", "({0})", (condition,), strict=False)
+    return Call(condition.type, condition.nullable, _BEHIND_BARRIER, "({0})", (condition,), strict=False)
+
+
+def without_barrier(condition: Expr) -> Expr:
+    """Undo `behind_barrier`, for a use that reads no row."""
+    if isinstance(condition, Call) and condition.name == _BEHIND_BARRIER and condition.routine is None:
+        return condition.args[0]
+    return condition
 
 
 def _is_harmless(node: Expr | Plan) -> bool:
     if isinstance(node, Call) and node.routine is None:
-        is_ctid = node.template.startswith("row_identifier(")
-        return is_ctid or node.name == "== ANY" or (node.template == "{0}" and not node.checked)
+        never_fails = node.template in _NEVER_FAIL or node.template.startswith("row_identifier(")
+        return never_fails or node.name == "== ANY" or (node.template == "{0}" and not node.checked)
     return isinstance(node, _LEAKPROOF)

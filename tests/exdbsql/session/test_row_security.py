@@ -221,3 +221,33 @@ def test_a_reader_that_lacks_policies_finds_no_tables(admin):
     packed = dictionary_to_wire(admin.session.dictionary)
     assert "tables" not in packed
     assert dictionary_from_wire(packed).policies == admin.session.dictionary.policies
+
+
+@pytest.fixture
+def members(admin):
+    for sql in (
+        "CREATE COLLATION ci (provider = icu, locale = 'und-u-ks-level2', deterministic = false)",
+        "CREATE TABLE member (tenant int, mail text COLLATE ci, code char(6), name text, at timestamp) PARTITION BY RANGE (at)",
+        "CREATE TABLE past PARTITION OF member FOR VALUES FROM (MINVALUE) TO ('2000-01-01')",
+        "CREATE TABLE recent PARTITION OF member FOR VALUES FROM ('2000-01-01') TO (MAXVALUE)",
+        *(f"CREATE INDEX ON member ({column})" for column in ("mail", "code", "name")),
+        "INSERT INTO member SELECT g % 2, 'M' || g / 2, g / 2, g / 2, '2020-01-01' FROM generate_series(1, 600) g",
+        "GRANT ALL ON member TO ann",
+        "ALTER TABLE member ENABLE ROW LEVEL SECURITY",
+        f"CREATE POLICY own ON member USING ({TENANT})",
+    ):
+        admin.execute(sql)
+
+
+@pytest.mark.usefixtures("members")
+def test_comparisons_that_cannot_fail_use_indexes(ann):
+    for condition in (
+        "mail = 'm77'",
+        "mail IN ('m77', 'x')",
+        "code = '77'",
+        "starts_with(name, '77')",
+        "(tableoid, ctid) IN (SELECT tableoid, ctid FROM member WHERE name = '77')",
+    ):
+        query = f"SELECT tenant, mail FROM member WHERE {condition}"
+        assert rows(ann, query) == [(1, "M77")]
+        assert "Seq Scan" not in str(rows(ann, f"EXPLAIN {query}")), condition
