@@ -78,3 +78,14 @@ def test_values_survive_encoding(tmp_path):
 def test_uses_that_need_pages_or_transaction_ids(con, statement):
     with pytest.raises(exdbsql.NotSupportedError, match=r"xmin|xmax|ctid"):
         con.execute(statement)
+
+
+@pytest.mark.parametrize("column", ["xmin", "ctid"])
+def test_an_upsert_through_a_view_with_a_system_column(con, column):
+    con.execute(f"CREATE VIEW v AS SELECT *, {column} AS version FROM t")
+    upsert = "INSERT INTO v VALUES (1, 5) ON CONFLICT (id) DO UPDATE SET n = excluded.n"
+    (version,) = con.execute("SELECT version FROM v WHERE id = 1").fetchone()
+    assert con.execute(f"{upsert} WHERE v.version = ? RETURNING n", (version,)).fetchall() == [(5,)]
+    assert con.execute(upsert).rowcount == 1
+    with pytest.raises(exdbsql.NotSupportedError, match="system column of EXCLUDED"):
+        con.execute(f"{upsert} WHERE v.version = excluded.version")

@@ -218,6 +218,9 @@ class ChangeBinder:
         self.views.require("UPDATE")
         excluded = self._source("excluded", context.new_rel())
         excluded.nullable = [True] * len(table.columns)
+        absent = Column(INTEGER, False, excluded.rel, -1, "system column")
+        if self.views.layers:  # A view may list system columns, which a proposed row lacks.
+            excluded.system = SystemColumns(absent, leaf=absent)
         excluded = self.views.row(excluded).source
         scope = self._target_scope()
         scope.relations.append(excluded)
@@ -225,6 +228,8 @@ class ChangeBinder:
         binder = self.binder(scope, "ON CONFLICT")
         new_row = self.updated_row(binder, node.assignments)
         condition = None if node.where is None else binder.condition(node.where)
+        if self.views.layers and absent in walk((new_row, condition)):
+            raise context.unsupported(node, "a system column of EXCLUDED")
         return OnConflict(keys, self.target.rel, excluded.rel, new_row, condition)
 
     # UPDATE and DELETE
