@@ -39,17 +39,21 @@ def key_text(store: TableStore, key: Key) -> str:
     return index_value_text(store.primary, key)
 
 
-def index_value_text(index: Index, value: Any) -> str:
+def index_value_text(index: Index, value: Any, row: Row | None = None) -> str:
     """A value of an index as messages show it: ``(a, b)=(1, 2)``."""
     parts = (value,) if index.width == 1 else value
-    if index.is_computed:  # A sort key does not give back its text.
-        parts = ["..." if _is_sort_key(index, part) else one for part, one in zip(index.definition, parts, strict=True)]
+    if index.is_computed:
+        parts = [_shown(index, part, one, row) for part, one in zip(index.definition, parts, strict=True)]
     return f"({', '.join(map(_part_text, index.definition))})=({', '.join(map(_value_text, parts))})"
 
 
-def _is_sort_key(index: Index, part: IndexColumn) -> bool:
+def _shown(index: Index, part: IndexColumn, value: Any, row: Row | None) -> Any:
+    """A sort key does not give back its text, so only the row can supply it."""
+    table = index.store.definition
+    if row is not None and part.key_rule is not None and part.expression is None:
+        return row[table.column_index(part.name)]
     inputs = referenced_columns(part.expression) if part.expression else ()
-    return part.key_rule is not None or index.store.definition.has_key_rule(inputs)
+    return "..." if part.key_rule is not None or table.has_key_rule(inputs) else value
 
 
 def _part_text(part: IndexColumn) -> str:
@@ -63,12 +67,12 @@ def _value_text(value: Any) -> str:
     return "null" if value is None else str(value)
 
 
-def unique_violation(store: TableStore, index: Index, value: Any) -> IntegrityError:
-    """Two rows would share `value` in `index`."""
+def unique_violation(store: TableStore, index: Index, value: Any, row: Row | None = None) -> IntegrityError:
+    """Two rows would share `value` in `index`. `row` is the new one."""
     return IntegrityError(
         f'duplicate key value violates unique constraint "{index.name}"',
         sqlstate=UNIQUE_VIOLATION,
-        detail=f"Key {index_value_text(index, value)} already exists.",
+        detail=f"Key {index_value_text(index, value, row)} already exists.",
         table=store.name,
         constraint=index.name,
     )
@@ -85,11 +89,11 @@ def exclusion_violation(index: Index, value: Any, other: Any) -> IntegrityError:
     )
 
 
-def violation(index: Index, value: Any, other: Any) -> IntegrityError:
+def violation(index: Index, value: Any, other: Any, row: Row | None = None) -> IntegrityError:
     """The error of a unique index or an exclusion constraint, for a new value and the one that excludes it."""
     if isinstance(index, ExclusionIndex):
         return exclusion_violation(index, value, other)
-    return unique_violation(index.store, index, value)
+    return unique_violation(index.store, index, value, row)
 
 
 def was_looked_for(violation: IntegrityError, arbiters: Iterable[tuple[str, tuple[str, ...]]]) -> bool:
@@ -297,7 +301,7 @@ def index_violation(
             if value in claimed or any(other not in writes for other in store.lookup(index, (value,))):
                 is_old = all(exclusions.had_value(index, one, value) for one in (key, claimed.get(value, key)))
                 if not is_old:
-                    return unique_violation(store, index, value)
+                    return unique_violation(store, index, value, row)
             claimed[value] = key
     return None
 

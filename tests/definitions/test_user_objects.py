@@ -139,3 +139,12 @@ def test_a_temporary_policy_reads_only_temporary_tables(con):
     con.execute("CREATE TEMP TABLE mine (n int)")
     assert state(con, "CREATE POLICY p ON mine USING (EXISTS (SELECT FROM t))") == "0A000"
     assert state(con, "CREATE POLICY p ON mine USING (n IN (SELECT oid::int FROM pg_roles))") is None
+
+
+@pytest.mark.parametrize("row_locks", ["wait", "DEFAULT"])
+def test_a_duplicate_under_a_collation_shows_its_text(con, row_locks):
+    con.execute(f"SET row_locks = {row_locks}")
+    con.execute("INSERT INTO t VALUES ('ann')")
+    with pytest.raises(exdbsql.IntegrityError) as caught:
+        con.execute("INSERT INTO t VALUES ('ANN'), ('bob')")
+    assert caught.value.detail == "Key (s)=(ANN) already exists."

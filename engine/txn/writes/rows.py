@@ -116,7 +116,8 @@ def check_keys(txn: Transaction, store: TableStore, changed: Changed) -> None:
             if isinstance(txn, SerializableTransaction):
                 txn.count(store)  # The error reveals a row, so the table counts as read.
             if not _has_changed(txn, store, [key for key, _ in txn.seek_items(index, clash[1])]):
-                raise constraints.violation(index, *clash)
+                row = next((writes[key] for key in reversed(values) if values[key] == clash[0]), None)
+                raise constraints.violation(index, *clash, row)
         if txn.takes_locks and txn.is_shared(store):
             _lock_values(txn, index, values, changed, is_deferred=index.name in deferred)
 
