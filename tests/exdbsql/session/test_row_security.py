@@ -251,3 +251,11 @@ def test_comparisons_that_cannot_fail_use_indexes(ann):
         query = f"SELECT tenant, mail FROM member WHERE {condition}"
         assert rows(ann, query) == [(1, "M77")]
         assert "Seq Scan" not in str(rows(ann, f"EXPLAIN {query}")), condition
+
+
+@pytest.mark.usefixtures("members")
+def test_a_condition_that_is_not_leakproof_prunes_partitions(ann):
+    query = "SELECT count(*) FROM member WHERE at > timestamptz '2010-01-01'"
+    assert rows(ann, query) == [(300,)]
+    plan = str(rows(ann, f"EXPLAIN {query}"))
+    assert "recent" in plan and "past" not in plan

@@ -16,6 +16,7 @@ from exdbsql.engine.partitions.indexes import common_signatures, counterparts, s
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InArray, InList, Logical, Not
+from exdbsql.engine.query.ir.leakproof import without_barrier
 from exdbsql.engine.query.ir.volatility import is_volatile
 from exdbsql.engine.query.rules.access.access_paths import best_path
 from exdbsql.engine.query.rules.access.candidate_indexes import KeyPart, partition_key
@@ -42,7 +43,7 @@ def _completed(scan: p.Scan, statistics: Statistics) -> p.Scan:
         return scan
     whole = replace(scan, access=None, filters=(*scan.ensured, *scan.filters), ensured=())
     own = tuple(_own_paths(whole, scan.access, tree, statistics))
-    conditions = [_as_ranges(one) for one in whole.filters if not is_volatile(one)]
+    conditions = [_as_ranges(without_barrier(one)) for one in whole.filters if not is_volatile(one)]
     if isinstance(scan.access, p.HashAccess):  # The hash table serves all outer rows.
         conditions = [one for one in conditions if p.used_rels(one) <= {scan.rel}]
     pruning = _pruning(Conditions(scan.rel, conditions), partition_key(scan, statistics))
