@@ -7,7 +7,6 @@ import psycopg
 import pytest
 
 import exdbsql
-from exdbsql.engine.partitions.known_remainders import KEY_LIMIT
 
 POSTGRESQL = os.environ.get("EXDBSQL_POSTGRESQL")
 MODULUS = 2**31 - 1
@@ -77,15 +76,15 @@ def test_invalid_arguments(connection, arguments):
 
 
 @pytest.mark.parametrize("bounds", [[(2, 0), (4, 1), (4, 3)], [(4, 0), (2, 1), (4, 2)], [(3, 0), (3, 1), (3, 2)]])
-def test_remembered_remainders_agree_with_the_hash(connection, bounds):
+def test_mixed_moduli_route_by_the_hash(connection, bounds):
     connection.execute("CREATE TABLE hashed (a bigint) PARTITION BY HASH (a)")
     for modulus, remainder in bounds:
         bound = f"FOR VALUES WITH (MODULUS {modulus}, REMAINDER {remainder})"
         connection.execute(f"CREATE TABLE hashed_{remainder} PARTITION OF hashed {bound}")
-    keys = f"SELECT base + n FROM unnest(ARRAY[0, 5000, {KEY_LIMIT}, NULL]) base, generate_series(-20, 20) n"
+    keys = f"SELECT base + n FROM unnest(ARRAY[0, 5000, {2**21}, NULL]) base, generate_series(-20, 20) n"
     connection.execute(f"INSERT INTO hashed {keys} UNION ALL {keys}")
     for modulus, remainder in bounds:
         fits = f"satisfies_hash_partition('hashed'::regclass, {modulus}, {remainder}, a)"
         assert connection.execute(f"SELECT bool_and({fits}) FROM hashed_{remainder}").fetchone() == (True,)
-    for key in ("-1", "7", "7.0", KEY_LIMIT - 1, KEY_LIMIT):
+    for key in ("-1", "7", "7.0", 2**21 - 1, 2**21):
         assert connection.execute(f"SELECT count(*) FROM hashed WHERE a = {key}").fetchone() == (2,)

@@ -14,7 +14,7 @@ _Names = dict[tuple[int, int], tuple[object, ...]]
 """The values that name objects, by OID and column number."""
 
 
-def _uses(source: CatalogSource, users: _Names, used: _Names, *, of_columns: bool = False) -> Rows:
+def _uses(source: CatalogSource, users: _Names, used: _Names, *, of_columns: bool = False) -> list[tuple[object, ...]]:
     pairs = dict.fromkeys(
         ((one["objid"], 0), (one["refobjid"], one["refobjsubid"] if of_columns else 0))
         for one in named_rows("pg_depend", source)
@@ -51,7 +51,8 @@ def _own_routines(source: CatalogSource) -> _Names:
 
 def view_table_usage(source: CatalogSource) -> Rows:
     """The tables and views that views read."""
-    return _uses(source, _views(source), _own_relations(source, standard_relations(source)))
+    pairs = _uses(source, _views(source), _own_relations(source, standard_relations(source)))
+    return [names for names in pairs if names[1:3] != names[4:]]  # The rule of a view also depends on that view.
 
 
 def view_column_usage(source: CatalogSource) -> Rows:
