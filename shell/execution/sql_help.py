@@ -50,7 +50,8 @@ or  TABLE name""",
     "MERGE": (
         "insert, update or delete rows based on another table",
         """MERGE INTO table [[AS] alias] USING {table | (query)} [[AS] alias] ON condition
-    WHEN {MATCHED | NOT MATCHED BY SOURCE} [AND condition] THEN {UPDATE SET column = expression, ... | DELETE | DO NOTHING}
+    WHEN {MATCHED | NOT MATCHED BY SOURCE} [AND condition]
+        THEN {UPDATE SET column = expression, ... | DELETE | DO NOTHING}
     WHEN NOT MATCHED [BY TARGET] [AND condition] THEN {INSERT [(column, ...)] VALUES (expression, ...) | DO NOTHING}
     [RETURNING expression, ...]""",
     ),

@@ -50,4 +50,6 @@ def test_timestamps_need_no_more_memory_than_consecutive_counters(is_on_disk):
             tracemalloc.stop()
             return used
 
-    assert 1.05 * memory(1) > memory(10**6)
+    # tracemalloc also counts other threads, which can only add to a measurement.
+    consecutive, sparse = (min(memory(step) for _ in range(3)) for step in (1, 10**6))
+    assert 1.05 * consecutive > sparse
