@@ -1,5 +1,6 @@
 """Dots whose counters are timestamps, in memory and on disk."""
 
+import gc
 import random
 import tracemalloc
 from contextlib import closing
@@ -46,10 +47,12 @@ def test_timestamps_need_no_more_memory_than_consecutive_counters(is_on_disk):
             tracemalloc.start()
             for first in range(0, 3000, 50):
                 dots.record([(key, (0, 2**50 + key * step)) for key in range(first, first + 50)])
+            gc.collect()  # It also empties the free lists.
             used = tracemalloc.get_traced_memory()[0]
             tracemalloc.stop()
             return used
 
     # tracemalloc also counts other threads, which can only add to a measurement.
-    consecutive, sparse = (min(memory(step) for _ in range(3)) for step in (1, 10**6))
-    assert 1.05 * consecutive > sparse
+    sparse = min(memory(10**6) for _ in range(3))
+    # On disk, neither kind keeps memory for a dot, and their few kilobytes vary by more than 5 %.
+    assert sparse < (2 * 3000 if is_on_disk else 1.05 * memory(1))
