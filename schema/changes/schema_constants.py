@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.base.tokens import scan
-from exdbsql.schema.model.parts import with_entries
+from exdbsql.schema.model.dependencies import SCHEMA_CONSTANTS
+from exdbsql.schema.model.parts import value_of, with_entries
 from exdbsql.schema.model.references import replaced, string_elements
 from exdbsql.schema.model.search_path import split_identifiers
 from exdbsql.schema.model.stored_calls import trees
@@ -27,9 +28,10 @@ def with_renamed_constants(dictionary: "Dictionary", schema: str, new_name: str)
 
     entries = {
         (part, name): with_texts(part, value, renamed)
-        for part in ("tables", "views", *CODE_PARTS)
-        for name, value in getattr(dictionary, part).items()
-        if split_name(name)[0] == split_name(schema)[0]
+        for part, name in sorted(dictionary.dependents(SCHEMA_CONSTANTS))
+        if part in ("tables", "views", *CODE_PARTS)
+        and (value := value_of(dictionary, part, name))
+        and split_name(name)[0] == split_name(schema)[0]
         and any(renamed(one) != one.text for one in texts_of(part, value))
     }
     return dictionary.changed(**with_entries(dictionary, entries)) if entries else dictionary

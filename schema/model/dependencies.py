@@ -58,6 +58,9 @@ from exdbsql.schema.types.nested_types import is_user_defined, parts_of, user_ty
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
 
+SCHEMA_CONSTANTS: Final = "type", "regnamespace"
+"""The term of the entries that may name a schema in a constant."""
+
 _SIGNS_OF_REFERENCES: Final = ("'", "$", "::", "cast", "CAST")
 """An expression without any of these has no string constant and no cast."""
 
@@ -229,6 +232,7 @@ def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
         yield from (("routine", call.stored(database)) for call in calls_in(stored.text))
         yield from (("collations", parts[-1]) for parts, _, _ in collate_clauses(stored.text))
         yield from (_extension_term(key, name) for name in mentioned_extensions(stored.text))
+        yield from [SCHEMA_CONSTANTS] * ("regnamespace" in stored.text.lower())
         yield from [("indexed calls", "")] * (part == "indexes" and bool(calls_in(stored.text)))
         for reference in code_references(stored.text) if part in CODE_PARTS else ():
             yield from _reference_terms(reference, database)

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 from exdbsql.engine.query.functions.monitoring_functions import activity_function
 from exdbsql.engine.query.functions.registry import Module
 from exdbsql.engine.query.functions.signatures import Function, Poly
-from exdbsql.extensions.system_functions import declarations
+from exdbsql.extensions import system_functions as declarations
 from exdbsql.extensions.system_functions.privileges import has_privilege
 from exdbsql.extensions.system_functions.queries import query_rows, query_value
 from exdbsql.schema.catalogs.column_types import column_type

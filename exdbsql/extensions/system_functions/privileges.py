@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from exdbsql.extensions.system_functions.declarations import UNGRANTED
+from exdbsql.extensions.system_functions import UNGRANTED
 from exdbsql.extensions.system_functions.queries import query_value
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError

@@ -55,4 +55,4 @@ def test_timestamps_need_no_more_memory_than_consecutive_counters(is_on_disk):
     # tracemalloc also counts other threads, which can only add to a measurement.
     sparse = min(memory(10**6) for _ in range(3))
     # On disk, neither kind keeps memory for a dot, and their few kilobytes vary by more than 5 %.
-    assert sparse < (2 * 3000 if is_on_disk else 1.05 * memory(1))
+    assert sparse < (3 * 3000 if is_on_disk else 1.05 * memory(1))

@@ -8,7 +8,7 @@ from datetime import time, timedelta, timezone
 import numpy as np
 import psycopg
 import pytest
-from typed_samples import NAMES, SAMPLES, create, create_extensions, texts
+from typed_samples import NAMES, SAMPLES, create, create_extensions, definitions, texts
 
 import exdbsql
 import forked
@@ -28,8 +28,10 @@ def by_parameters(con, service, name):
     rows = con.execute(f"TABLE t_{name}").fetchall()
     assert pickle.loads(pickle.dumps(rows)) == rows
     con.executemany(f"INSERT INTO u_{name} VALUES ({', '.join('?' * len(rows[0]))})", rows)
+    has_equality = all(one.has_order for one in definitions() if one.short_name == name)
+    test = "v = ?" if has_equality else f"v::text = CAST(? AS {name})::text"
     for row in rows if name != "row" else ():
-        assert con.execute(f"SELECT count(*) FROM t_{name} WHERE v = ?", row[:1]).fetchone() == (1,)
+        assert con.execute(f"SELECT count(*) FROM t_{name} WHERE {test}", row[:1]).fetchone() == (1,)
 
 
 def by_copy(form):
