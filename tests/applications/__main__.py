@@ -68,7 +68,7 @@ def main():
         start = time.monotonic()
         result, log = check(name, options.cache.resolve(), server)
         reason = f" by {declared(name, 'BLOCKED_BY')}" if result == "blocked" else ""
-        print(f"{name:18}{declared(name, 'VERSION'):10}{time.monotonic() - start:5.0f} s  {result}{reason}", flush=True)
+        print(f"{name:22}{declared(name, 'VERSION'):10}{time.monotonic() - start:5.0f} s  {result}{reason}", flush=True)
         if result.isupper():
             failures += 1
             last = log.read_text(encoding="utf-8", errors="replace").splitlines()[-30:]
