@@ -12,6 +12,7 @@ import forked
 import local_cluster
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.integrations.dask import read_table, write_table
+from exdbsql.schema.types.registry import TYPES
 from local_cluster import EXDBSQL
 from loopback import free_ports
 
@@ -58,6 +59,12 @@ def test_dask(tmp_path):
         expected = texts(con)
         del expected["row"]
         for name in expected:
+            if not TYPES.by_short_name[name].has_order:  # The value cannot be the primary key, which writing needs.
+                con.execute(f"CREATE DISTRIBUTED TABLE k_{name} (id text PRIMARY KEY, LIKE t_{name})")
+                con.execute(f"INSERT INTO k_{name} SELECT v::text, * FROM t_{name}")
+                con.execute(f"DROP TABLE t_{name}")
+                con.execute(f"ALTER TABLE k_{name} RENAME TO t_{name}")
+                expected[name] = texts(con)[name]
             frame = read_table(url, f"t_{name}").compute(scheduler="sync")
             con.execute(f"DELETE FROM t_{name}")
             write_table(frame, url, f"t_{name}")

@@ -8,6 +8,7 @@ import unittest
 from unittest import mock
 
 from django.contrib.postgres.operations import BloomExtension
+from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 from django.test import SimpleTestCase
 from django.test.runner import DiscoverRunner
 from django.test.utils import iter_test_cases
@@ -88,6 +89,21 @@ class Runner(DiscoverRunner):
 
         with mock.patch.object(BloomExtension, "database_forwards", install_if_available):
             return super().setup_databases(**kwargs)
+
+    def run_suite(self, suite, **kwargs):
+        """Django leaves its transaction open if a deferred statement fails. All later tests would then fail too."""
+        leave = BaseDatabaseSchemaEditor.__exit__
+
+        def leave_or_roll_back(editor, *problem):
+            try:
+                leave(editor, *problem)
+            except Exception as error:
+                if editor.atomic_migration and editor.atomic in editor.connection.atomic_blocks:
+                    editor.atomic.__exit__(type(error), error, error.__traceback__)
+                raise
+
+        with mock.patch.object(BaseDatabaseSchemaEditor, "__exit__", leave_or_roll_back):
+            return super().run_suite(suite, **kwargs)
 
     def build_suite(self, *args, **kwargs):
         """Omit the tests for which Django forbids queries, because they would inflate the pass rate."""
