@@ -3,7 +3,7 @@
 import psycopg
 import pytest
 
-from exdbsql.extensions.system_functions import declarations
+from exdbsql.extensions import system_functions as declarations
 from exdbsql.extensions.system_views import VIEWS
 
 OBJECTS = """
