@@ -1,0 +1,1 @@
+"""Reads SQLite database files and dumps."""

@@ -1,0 +1,83 @@
+"""The interface between the sources of an import and its loader.
+
+A source never sees the target, and the loader knows no source format.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Literal, NamedTuple
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """The user's choices about reading a source. None means that the source decides."""
+
+    keep_case: bool = False
+    table: str | None = None
+    encoding: str | None = None
+    delimiter: str | None = None
+    header: bool | None = None
+    null: str | None = None
+    decimal: Literal[".", ","] | None = None
+    date_order: Literal["dmy", "mdy", "ymd"] | None = None
+    # SQL types by "column" or "table.column". They replace the inferred or translated types.
+    types: Mapping[str, str] = field(default_factory=dict)
+
+
+class Name(NamedTuple):
+    """An unquoted name in the target. Without a schema, the search path decides."""
+
+    schema: str | None
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class Definition:
+    """A statement in the target's dialect. If the target refuses one that is not required, it becomes an `Omission`."""
+
+    subject: str  # for messages, such as `index "by_name"`
+    sql: str
+    required: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Omission:
+    """A part of the source that does not reach the target, or that behaves differently there."""
+
+    subject: str
+    reason: str
+
+
+class Chunk(NamedTuple):
+    """Whole rows in COPY's text format and UTF-8."""
+
+    data: bytes
+    rows: int
+
+
+@dataclass(frozen=True, slots=True)
+class Table:
+    """A table with its rows."""
+
+    name: Name
+    create: str
+    columns: Sequence[str]
+    # Streams the rows. The argument has the SQL type of each column in the target, which can differ from `create` if
+    # the table existed.
+    read: Callable[[Sequence[str]], Iterator[Chunk]]
+    # Names the place of a row in the source, such as "a.csv, line 7". Rows count from 1. Only errors call it.
+    locate: Callable[[int], str]
+    # The source's own count, if it is known before reading.
+    row_count: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """The contents of a source, in the order of loading."""
+
+    before: Sequence[Definition] = ()  # schemas, types, extensions
+    tables: Sequence[Table] = ()
+    after: Sequence[Definition] = ()  # defaults, checks, indexes, foreign keys, views
+    # The next value of the sequence of each table and column.
+    next_values: Mapping[tuple[Name, str], int] = field(default_factory=dict)
+    omissions: Sequence[Omission] = ()

@@ -1,0 +1,1 @@
+"""Translates the definitions of other SQL dialects with sqlglot."""
