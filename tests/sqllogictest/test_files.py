@@ -17,6 +17,8 @@ OWN_FILES = sorted((HERE / "files").glob("*.test"))
 PUBLIC_FILES = sorted(PUBLIC.glob("*.test"))
 LONG_BYTES = 100_000
 RECORDS_OF_LONG = 500
+# This file predates PostgreSQL's updatable views. Its only conditions for SQL Server expect such updates to succeed.
+RUN_AS = {"evidence_slt_lang_createview": "mssql"}
 
 
 @pytest.mark.parametrize("path", OWN_FILES, ids=lambda p: p.stem)
@@ -36,6 +38,6 @@ def test_there_are_files() -> None:
 @pytest.mark.slow
 def test_public_file(path: Path) -> None:
     is_long = path.stat().st_size > LONG_BYTES and not os.environ.get("EXDBSQL_SLT_ALL")
-    outcome = run_file(path, limit=RECORDS_OF_LONG if is_long else None)
+    outcome = run_file(path, database=RUN_AS.get(path.stem, "postgresql"), limit=RECORDS_OF_LONG if is_long else None)
     assert outcome.count > 0
     assert not outcome.failures, "\n\n".join(map(str, outcome.failures[:5]))
