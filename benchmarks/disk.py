@@ -12,6 +12,7 @@ from cpu_time import measure, wait_until_idle
 from memory import STANDALONE_ROWS, Nodes, load_s
 from pgbench import SCRIPTS, check_balances, find_pgbench, rate
 from report import header, ratio, report, row
+from rounds import ROUND_S
 from servers import postgresql, run_together
 from statements import FOLDER, statements
 
@@ -62,7 +63,7 @@ def pgbench(places: list[Nodes], scale: int, rounds: int) -> Iterator[str]:
     for nodes in places:
         wait_until_idle(nodes.pid(0))
     for name, script in SCRIPTS.items():
-        command = [program, "-n", "-b", script, "-T", 2]
+        command = [program, "-n", "-b", script, "-T", ROUND_S]
         rates = [[rate(command, [url], 8) for url in urls] for _ in range(rounds)]
         disk, memory = map(median, zip(*rates, strict=True))
         yield row(f"pgbench, {name}, transactions/s", f"{disk:,.0f}", f"{memory:,.0f}", ratio(disk / memory))
@@ -97,14 +98,14 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rows", type=int, default=10_000_000)
     parser.add_argument("--scale", type=int, default=10, help="pgbench's scale factor")
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--statement-rows", type=int, default=200_000, help="a multiple of 2,000")
     options = parser.parse_args()
     report(
         'A durable server with `memory = "1GB"` loads the table of `memory.py` and scans it once. The restart is the '
         f"slowest of {RESTARTS}. pgbench runs at scale {options.scale} with 8 clients (medians of {options.rounds} "
-        f"interleaved rounds), and the statements are those of `statements.py` on {options.statement_rows:,} rows. The "
-        "operating system has the files in its cache.",
+        f"interleaved rounds of {ROUND_S} s), and the statements are those of `statements.py` on "
+        f"{options.statement_rows:,} rows. The operating system has the files in its cache.",
         large_table(options.rows),
         beside_memory(options),
     )

@@ -10,6 +10,7 @@ from typing import Any
 
 import psycopg
 from report import duration, header, ratio, report, row
+from rounds import ROUND_S, turns
 from servers import exdbsql_nodes
 
 import exdbsql
@@ -47,7 +48,7 @@ def measure(connection: Any, placeholder: str, options: argparse.Namespace) -> d
     for statement in setup(options.rows):
         cursor.execute(statement)
     times: dict[str, list[float]] = {table: [] for table in TABLES}
-    for _ in range(options.rounds):
+    for _ in turns(options.rounds, options.seconds):
         keys = [generator.randrange(0, options.rows, 10) for _ in range(LOOKUPS)]
         for table, found in times.items():
             query, start = f"SELECT note FROM {table} WHERE id = {placeholder}", time.perf_counter()
@@ -62,6 +63,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rows", type=int, default=100_000)
     parser.add_argument("--rounds", type=int, default=101)
+    parser.add_argument("--seconds", type=float, default=ROUND_S, help="least time for each comparison")
     options = parser.parse_args()
     with closing(exdbsql.connect()) as embedded:
         embedded.autocommit = True
@@ -72,7 +74,8 @@ def main() -> None:
     for table, title in TABLES.items():
         cells = [(duration(times[table]), ratio(times[table] / times["plain"])) for times in columns]
         lines.append(row(title, *cells[0], *cells[1]))
-    report(f"{options.rows:,} rows in memory. Medians of {options.rounds} interleaved rounds.", lines)
+    method = f"Medians of at least {options.rounds} interleaved runs and {options.seconds:g} s."
+    report(f"{options.rows:,} rows in memory. {method}", lines)
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@ import psycopg
 from delayed_network import DelayedNetwork
 from postgres_server import find_binaries
 from report import cluster_name, comparison, report, skip
+from rounds import ROUND_S
 from servers import exdbsql_nodes, postgresql, run_together, version_of
 
 SCRIPTS = {"Select-only": "select-only", "TPC-B": "tpcb-like"}
@@ -53,7 +54,7 @@ def measure(servers: Sequence[Sequence[str]], options: argparse.Namespace) -> di
         for url in urls:
             check_balances(url)
     rates = {}
-    scripts, modes = (["TPC-B"], ["prepared"]) if options.flush else (SCRIPTS, ["simple", "prepared"])
+    scripts, modes = (["TPC-B"], ["prepared"]) if options.flush else (options.scripts, ["simple", "prepared"])
     for script, mode, clients in product(scripts, modes, options.clients):
         command = [program, "-n", "-b", SCRIPTS[script], "-M", mode, "-T", options.seconds]
         rounds = [[rate(command, urls, clients) for urls in servers] for _ in range(options.rounds)]
@@ -71,11 +72,13 @@ def main() -> None:
     parser.add_argument("--cluster", action="store_true", help="run one node as a cluster instead of standalone")
     parser.add_argument("--standbys", type=int, default=0, help="PostgreSQL's synchronous standbys (remote_apply)")
     parser.add_argument("--delay-ms", type=float, default=0, help="time added to a round trip between servers")
+    parser.add_argument("--scripts", nargs="+", choices=SCRIPTS, default=list(SCRIPTS))
     parser.add_argument("--clients", type=int, nargs="+", default=[1, 8])
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--seconds", type=int, default=1, help="length of one run")
-    parser.add_argument("--scale", type=int, default=1, help="pgbench's scale factor")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=int, default=ROUND_S, help="length of one run")
+    parser.add_argument("--scale", type=int, help="pgbench's scale factor; by default the most clients")
     options = parser.parse_args()
+    options.scale = options.scale or max(options.clients)
     with ExitStack() as stack:
         network = stack.enter_context(DelayedNetwork(options.delay_ms / 1000)) if options.delay_ms else None
         servers = [stack.enter_context(postgresql(options.flush, options.standbys, network))]

@@ -31,13 +31,14 @@ class Section(NamedTuple):
     smallest: str
 
 
-STANDBYS = "pgbench.py --flush --nodes 3 --standbys 2 --scale 4 --clients 3 12"
+STANDBYS = "pgbench.py --flush --nodes 3 --standbys 2 --clients 3 12"
+BRIEFLY = "--scale 1 --rounds 1 --seconds 1"
 SECTIONS = {
-    "pgbench": Section("pgbench.py", "--rounds 1 --clients 8"),
-    "flushed": Section("pgbench.py --flush", "--rounds 1 --clients 1"),
-    "single": Section("pgbench.py --nodes 1 --cluster --scale 4 --rounds 3", "--scale 1 --rounds 1 --clients 8"),
-    "standbys": Section(STANDBYS, "--scale 1 --rounds 1 --clients 3"),
-    "delayed": Section(f"{STANDBYS} --delay-ms 2", "--scale 1 --rounds 1 --clients 3"),
+    "pgbench": Section("pgbench.py", f"{BRIEFLY} --clients 8"),
+    "flushed": Section("pgbench.py --flush", f"{BRIEFLY} --clients 1"),
+    "single": Section("pgbench.py --nodes 1 --cluster --scripts TPC-B", f"{BRIEFLY} --clients 8"),
+    "standbys": Section(STANDBYS, f"{BRIEFLY} --clients 3"),
+    "delayed": Section(f"{STANDBYS} --delay-ms 2", f"{BRIEFLY} --clients 3"),
     "calls": Section("calls.py", "--transactions 20"),
     "round-trips": Section("round_trips.py", "--rounds 1"),
     "sysbench": Section("sysbench.py", "--rounds 1 --seconds 1 --threads 1"),
@@ -47,9 +48,9 @@ SECTIONS = {
     "disk": Section("disk.py", "--rows 20000 --scale 1 --rounds 1 --statement-rows 2000"),
     "disk-cluster": Section("disk_cluster.py", "--megabytes 30 --scale 1"),
     "sites": Section("sites.py", "--sites 2 --history 200 --collected 2000 --idle-seconds 1"),
-    "search": Section("search.py", "--rows 10000 --runs 20 --workloads jsonb exclusion"),
-    "routines": Section("routines.py", "--rounds 1"),
-    "lookups": Section("lookups.py", "--rows 2000 --rounds 1"),
+    "search": Section("search.py", "--rows 10000 --runs 20 --seconds 0 --workloads jsonb exclusion"),
+    "routines": Section("routines.py", "--rounds 1 --seconds 0"),
+    "lookups": Section("lookups.py", "--rows 2000 --rounds 1 --seconds 0"),
     "embedded": Section("application.py --modes default,locks", "--orders 2000 --rounds 1"),
 }
 
@@ -66,12 +67,13 @@ class Headline(NamedTuple):
 HEADLINES = [
     Headline("pgbench, select-only", "PostgreSQL", "pgbench", ": Select-only"),
     Headline("pgbench, TPC-B", "PostgreSQL", "pgbench", ": TPC-B"),
+    Headline("pgbench, TPC-B on a cluster of one", "PostgreSQL", "single", ": TPC-B"),
     Headline("pgbench, TPC-B with flushed commits", "PostgreSQL", "flushed"),
     Headline("pgbench, TPC-B with flushed commits", "PostgreSQL with standbys", "standbys"),
     Headline("The same with 2 ms between servers", "PostgreSQL with standbys", "delayed"),
     Headline("sysbench OLTP", "Galera", "sysbench"),
-    Headline("Django requests", "PostgreSQL", "django", "^Median"),
-    Headline("Django requests, first round", "PostgreSQL", "django", "^First"),
+    Headline("Django requests, database time only", "PostgreSQL", "django", "^Median"),
+    Headline("The same in the first round", "PostgreSQL", "django", "^First"),
     Headline("Statements on 200,000 rows, server CPU", "PostgreSQL", "statements"),
     Headline("Loading with INSERT ... SELECT", "PostgreSQL", "memory", ": Load"),
     Headline("GIN and GiST indexes", "PostgreSQL", "search"),

@@ -7,6 +7,7 @@ from time import perf_counter
 
 import psycopg
 from report import cluster_name, comparison, report
+from rounds import ROUND_S, turns
 from servers import exdbsql_nodes, postgresql, version_of
 
 SCHEMA = """
@@ -86,7 +87,7 @@ def timed(connection: psycopg.Connection, sql: str, filled: str | None) -> tuple
     return took_ms, outcome
 
 
-def measure(urls: list[str], rounds: int) -> dict[str, list[float]]:
+def measure(urls: list[str], rounds: int, seconds: float) -> dict[str, list[float]]:
     """Return the median milliseconds of each server, by load."""
     times = {}
     with ExitStack() as stack:
@@ -96,7 +97,7 @@ def measure(urls: list[str], rounds: int) -> dict[str, list[float]]:
             connection.commit()
         for name, load in LOADS.items():
             runs = []
-            for _ in range(rounds):
+            for _ in turns(rounds, seconds):
                 took_ms, outcomes = zip(*(timed(connection, *load) for connection in connections), strict=True)
                 if any(outcome != outcomes[0] for outcome in outcomes):
                     raise SystemExit(f"{name}: the outcomes differ: {outcomes}")
@@ -107,14 +108,18 @@ def measure(urls: list[str], rounds: int) -> dict[str, list[float]]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rounds", type=int, default=3, help="runs of each load on each server")
+    parser.add_argument("--rounds", type=int, default=3, help="least runs of each load on each server")
+    parser.add_argument("--seconds", type=float, default=ROUND_S, help="least time for each comparison")
     parser.add_argument("--nodes", type=int, nargs="+", default=[1], help="sizes of the clusters")
     options = parser.parse_args()
     with ExitStack() as stack:
         servers = postgresql(flush=True), *(exdbsql_nodes(count, flush=True) for count in options.nodes)
         urls = [stack.enter_context(server)[0] for server in servers]
-        method = f"psycopg, beside {version_of(urls[0])}. Medians of {options.rounds} interleaved runs."
-        times = measure(urls, options.rounds)
+        method = (
+            f"psycopg, beside {version_of(urls[0])}. "
+            f"Medians of at least {options.rounds} interleaved runs and {options.seconds:g} s."
+        )
+        times = measure(urls, options.rounds, options.seconds)
     names = ["PostgreSQL", *map(cluster_name, options.nodes)]
     report(method, comparison("Milliseconds", names, times, is_rate=False))
 

@@ -16,6 +16,7 @@ from time import perf_counter, sleep
 
 import psycopg
 from report import ratio, report
+from rounds import ROUND_S, turns
 from servers import exdbsql_nodes, postgresql, version_of
 
 LETTER_WEIGHTS = list(accumulate([82, 15, 28, 43, 127, 22, 20, 61, 70, 2, 8, 40, 24, 67, 75, 19, 1, 60, 63, 91, 28, 10, 24, 2, 20, 1]))  # fmt: skip
@@ -196,7 +197,7 @@ def timed(connection: psycopg.Connection, sql: str, parameters: Sequence[object]
     return (perf_counter() - start) * 1e6, sorted(rows or ())
 
 
-def compare(urls: list[str], rows: int, names: list[str], runs: int) -> Iterator[str]:
+def compare(urls: list[str], rows: int, names: list[str], runs: int, seconds: float) -> Iterator[str]:
     yield f"\n| {rows:,} rows | PostgreSQL, µs | One node, µs | Ratio | Index, MB (PostgreSQL) | Build, s (PostgreSQL) |"
     yield "|---|--:|--:|--:|--:|--:|"
     words = Words(rows)
@@ -215,7 +216,7 @@ def compare(urls: list[str], rows: int, names: list[str], runs: int) -> Iterator
                 for connection in connections if sql.startswith("SELECT") else ():
                     require_index(connection, sql, parameters(words, rows // 2))
                 times = []
-                for row in Random(2).sample(range(rows), min(runs, rows)):
+                for row, _ in zip(Random(2).sample(range(rows), rows), turns(runs, seconds), strict=False):
                     (theirs, expected), (ours, found) = (timed(one, sql, parameters(words, row)) for one in connections)
                     if found != expected:
                         raise SystemExit(f"{name}: {found} differs from PostgreSQL's {expected}")
@@ -231,11 +232,15 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rows", type=int, default=100_000, help="size of the table")
     parser.add_argument("--workloads", nargs="+", choices=WORKLOADS, default=list(WORKLOADS), help="default: all")
-    parser.add_argument("--runs", type=int, default=500, help="runs of each statement on each server")
+    parser.add_argument("--runs", type=int, default=500, help="least runs of each statement on each server")
+    parser.add_argument("--seconds", type=float, default=ROUND_S, help="least time for each comparison")
     options = parser.parse_args()
     with postgresql(flush=True) as reference, exdbsql_nodes(1, flush=True) as node:
-        method = f"psycopg, beside {version_of(*reference)}. Medians of {options.runs:,} interleaved runs."
-        report(method, compare([*reference, *node], options.rows, options.workloads, options.runs))
+        method = (
+            f"psycopg, beside {version_of(*reference)}. "
+            f"Medians of at least {options.runs:,} interleaved runs and {options.seconds:g} s."
+        )
+        report(method, compare([*reference, *node], options.rows, options.workloads, options.runs, options.seconds))
 
 
 if __name__ == "__main__":

@@ -19,6 +19,7 @@ from urllib.parse import urlsplit
 
 from cluster_galera import Galera, why_not
 from report import comparison, header, report, row, skip
+from rounds import ROUND_S
 from servers import exdbsql_nodes, free_ports, run_together, until
 
 NODES = 3
@@ -75,7 +76,7 @@ def main() -> None:
     parser.add_argument("--scripts", nargs="+", choices=SCRIPTS, default=SCRIPTS)
     parser.add_argument("--threads", type=int, nargs="+", default=[1, 4], help="clients on each node")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--seconds", type=int, default=2, help="length of one run")
+    parser.add_argument("--seconds", type=int, default=ROUND_S, help="length of one run")
     parser.add_argument("--alone", action="store_true", help="measure only exdbsql")
     options = parser.parse_args()
     if not shutil.which("sysbench"):
