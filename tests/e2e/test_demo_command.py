@@ -10,6 +10,7 @@ from contextlib import contextmanager
 import psycopg
 import pytest
 
+from documents import ROOT, blocks_of
 from forked import Popen, run
 from local_cluster import EXDBSQL
 from waiting import eventually
@@ -68,6 +69,13 @@ def test_the_shell_follows_the_running_nodes(tmp_path):
     assert done.returncode == 1
     assert all(map(is_closed, ports_in(done.stdout)))
     assert [path.name for path in tmp_path.iterdir()] == ["click.py"]
+
+
+def test_the_example_in_the_readme_ships_its_row():
+    (example,) = (block.text for block in blocks_of(ROOT / "README.md") if block.language == "pgsql")
+    done = run([EXDBSQL, "demo"], input=f"{example}\n\\c 1\nSELECT total FROM sale;", timeout=110)
+    assert done.returncode == 0, done.stderr
+    assert done.stdout.endswith("total\n9.90\n")
 
 
 def test_sigterm_removes_nodes_and_files(tmp_path):
