@@ -1,0 +1,52 @@
+"""Translates views, each after the views that it reads."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from sqlglot import exp
+
+from exdbsql.shell.importing.steps import Definition, Name, Omission
+from exdbsql.shell.importing.translation.expressions import Column, Node, Relation, Translator, UntranslatableError
+from exdbsql.shell.importing.translation.names import Namespace, qualified, quote_all
+
+
+class View(NamedTuple):
+    """A view of the source."""
+
+    source_name: str
+    name: Name
+    query: str | Node
+    columns: Sequence[str] = ()  # as the source names them; by default, the query does
+    suffix: str = ""  # such as " WITH CHECK OPTION"
+
+
+def translate_views(
+    views: Iterable[View], translator: Translator, *, keep_case: bool
+) -> Iterator[Definition | Omission]:
+    """Yields the views in dependency order, and adds them to the translator's relations."""
+    pending = {view.source_name: view for view in views}
+
+    def visit(view: View) -> Iterator[Definition | Omission]:
+        try:
+            tree = translator.parse(view.query) if isinstance(view.query, str) else view.query
+            read = {table.name.lower() for table in tree.find_all(exp.Table)}
+            for name in list(pending):
+                if name.lower() in read and name in pending:
+                    yield from visit(pending.pop(name))
+            yield from _translate(view._replace(query=tree), translator, Namespace(keep_case=keep_case))
+        except UntranslatableError as error:
+            yield Omission(f'view "{view.source_name}"', str(error))
+
+    while pending:
+        yield from visit(pending.pop(next(iter(pending))))
+
+
+def _translate(view: View, translator: Translator, names: Namespace) -> Iterator[Definition | Omission]:
+    subject = f'view "{view.source_name}"'
+    query = translator.query(view.query)
+    labels = view.columns or [column.name for column in query.columns]
+    targets = [names.add(label, f'column "{label}" of {subject}') for label in labels]
+    columns = map(Column, targets, [column.type for column in query.columns])
+    translator.relations[view.source_name] = Relation(view.name, dict(zip(labels, columns, strict=False)))
+    yield Definition(subject, f"CREATE VIEW {qualified(view.name)} ({quote_all(targets)}) AS {query.sql}{view.suffix}")
+    yield from names.omissions
