@@ -122,7 +122,7 @@ test-integrations: $(INSTALLED)
 conformance: $(INSTALLED)
 	$(BIN)/python -m tests.conformance
 
-# These targets remain for scripts that call them (docs/upgrading.md).
+# These targets remain for scripts that call them.
 compiled test-compiled:
 	@echo "exdbsql has no compiled build; there is nothing to do"
 
