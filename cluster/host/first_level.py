@@ -2,7 +2,7 @@
 
 A new cluster starts at the lowest level that a member has announced. Its leader proposes the entry, because all members
 connect to it. Any other log below `LOWEST_LEVEL` gets that level, so that its members can still be downgraded. Every
-node proposes that entry, because a leader of the previous release is content with level 1.
+node proposes that entry, because a leader of release 0.2.0 is content with level 1.
 
 Such a leader may also serve a member that is too old, and the activation would stop that member. It therefore waits
 while one is known. A leader of this version serves none, so an old member that is down does not delay it.

@@ -40,7 +40,7 @@ RECLAIM_COMMITTING: Final = 15
 """Locks of commits under way, which are granted without a check. A server may have released them after RELEASE_AFTER."""
 COMMIT_IF_FREE: Final = 16
 """Lock requests, and a proposal that the leader appends only if none of them would wait. No lock is taken.
-Only nodes of release 9c5b04e6 send this message, or lock requests in a DRAW."""
+Only nodes of release 0.2.0 send this message, or lock requests in a DRAW."""
 
 
 def to_wire(request: LockRequest) -> Message:

@@ -8,7 +8,7 @@ The first strong request for a table asks all nodes for their weak locks on it (
 placeholder lock in its name blocks the request.
 
 A transaction that commits loses its locks when this node applies the commit, so the next holder's grant travels with
-the commit index. A node of release 9c5b04e6 may commit a statement without taking its locks. The server appends that
+the commit index. A node of release 0.2.0 may commit a statement without taking its locks. The server appends that
 commit only if they are free, and later grants name the position of that entry.
 """
 

@@ -250,9 +250,7 @@ def refuse_level(hello: Hello, own: Hello, active_level: int) -> Refusal | None:
     """The refusal of a peer that does not support the feature level that the cluster uses, or None."""
     if hello.level < LOWEST_LEVEL:
         message = f"node {hello.node_id} runs a release that is too old for a rolling upgrade to this version"
-        advice = (
-            "Upgrade every node to release 9c5b04e6 (0.2.0+level2) first, or stop all nodes and upgrade them together."
-        )
+        advice = "Upgrade every node to release 0.2.0 first, or stop all nodes and upgrade them together."
         is_fatal = own.running and active_level >= LOWEST_LEVEL  # until then, the peer is a valid member
         return Refusal("protocol", message, (advice,), fatal=is_fatal, refused_by=own.node_id)
     if own.hub_only and hello.level < SITE_LINKS:

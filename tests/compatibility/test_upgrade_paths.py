@@ -61,7 +61,7 @@ def assert_upgrade_is_refused(cluster, node):
     cluster.upgraded = {node}
     assert cluster.start(node).wait(60) != 0
     assert "too old for a rolling upgrade" in cluster.log(node, 100)
-    assert "release 9c5b04e6" in cluster.log(node, 100)
+    assert "release 0.2.0" in cluster.log(node, 100)
     cluster.upgraded = frozenset()
     restart(cluster, node)
 

@@ -1,1 +1,1 @@
-"""The behaviour of release 2b5eeb6c, where it differs from the current one. It must not change."""
+"""The behaviour of release 0.1.1, where it differs from the current one. It must not change."""

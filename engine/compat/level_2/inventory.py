@@ -1,4 +1,4 @@
-"""What level 2 has. tests/compatibility/level_2_inventory.py has recorded inventory.txt from the release."""
+"""What level 2 has. tests/compatibility/level_2_inventory.py has recorded inventory.txt from release 0.2.0."""
 
 from collections.abc import Iterator
 from dataclasses import MISSING, fields
