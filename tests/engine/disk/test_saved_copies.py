@@ -42,6 +42,16 @@ def test_a_copy_has_the_state_of_its_moment(saved, disk):
     assert disk.new_space().read() == ([], [])
 
 
+def test_a_start_copies_the_files_without_hard_links(saved, disk, monkeypatch):
+    def refuse(source, target):
+        raise PermissionError("the file system has no hard links")
+
+    monkeypatch.setattr("os.link", refuse)
+    disk.restore(*saved)
+    assert [file.stat().st_nlink for file in saved[0].glob("*.sst")] == [1]
+    assert [key for keys, _ in disk.space(1).batches() for key in keys] == KEYS
+
+
 @pytest.mark.parametrize("pattern", ["*.sst", "MANIFEST-*", "CURRENT"])
 @pytest.mark.parametrize("damage", ["missing", "short", "flipped"])
 def test_damage_names_the_file(saved, disk, pattern, damage):
