@@ -1,6 +1,7 @@
 """Reads the declarations of the system relations from the TOML files beside this module, on first use.
 
 Each relation has one entry, whose fields are those of `SystemRelation`. Names, columns and OIDs are PostgreSQL 15's.
+An entry names the function that computes the relation's rows, or the reason why it is empty.
 """
 
 from collections.abc import Iterator, Mapping, Sequence

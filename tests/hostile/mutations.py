@@ -1,4 +1,4 @@
-"""Statements that nobody would write: those of the golden scripts and of docs/sql.md, with their tokens dropped, doubled, swapped and
+"""Statements that nobody would write: those of the golden scripts and of features.sql, with their tokens dropped, doubled, swapped and
 replaced by values at the edges of their types, by words of the language and by pieces of other statements."""
 
 import random
@@ -66,7 +66,7 @@ def scripts() -> dict[str, list[str]]:
             lines = [line[2:] for line in file.read_text().splitlines() if line.startswith("> ")]
             if lines:
                 found[file.stem] = lines
-    found["sql.md"] = re.findall(r"```sql\n(.*?)```", (ROOT / "docs/sql.md").read_text(), re.DOTALL)
+    found["features"] = re.findall(r"(?:.+\n)+", (ROOT / "tests/hostile/features.sql").read_text())  # by paragraph
     return found
 
 

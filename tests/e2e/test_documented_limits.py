@@ -1,0 +1,232 @@
+"""The refusals and differences that the SQL pages of the manual state. If a case fails, correct its page too."""
+
+import re
+from contextlib import closing
+
+import pytest
+
+import exdbsql
+from documents import DOCUMENTS, ROOT
+from exdbsql.schema.base.statements import split_statements
+
+TABLE = "CREATE TABLE t (id int PRIMARY KEY, a text); INSERT INTO t VALUES (1, 'x');"
+NOCASE = "CREATE COLLATION ci (provider = icu, locale = 'und-u-ks-level2', deterministic = false);"
+PAIR = "CREATE TYPE pair AS (x int, y int);"
+SAME = "CREATE FUNCTION same(int) RETURNS int IMMUTABLE RETURN $1;"
+TRIGGER = "RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';"
+
+REFUSED = {
+    "sql": [
+        ("0A000", "SELECT t *< t FROM t"),
+        ("42P16", "CREATE TABLE u AS SELECT ROW(1, 2) AS r"),
+        ("0A000", "SELECT '(1,a)'::record"),
+        ("42601", "SELECT lag(id) IGNORE NULLS OVER () FROM t"),
+        ("0A000", "SELECT xmax FROM t"),
+        ("0A000", "SELECT id FROM t ORDER BY xmin"),
+        ("0A000", "SELECT id FROM t WHERE ctid > '(0,1)'"),
+        ("42P01", "UPDATE t SET a = 'y' RETURNING old.a"),
+        ("42883", "SELECT inet '10.0.0.1' & inet '255.0.0.0'"),
+        ("0A000", "SELECT 'ab' ~ '(?<=a+)b'"),
+        ("0A000", "SELECT 'a' ~ '[[=a=]]'"),
+        ("0A000", "SELECT 'a' ~ '(?b)a'"),
+        ("0A000", "SELECT '[0:1]={1,2}'::int[]"),
+        ("22008", "SELECT date '0044-03-15 BC'"),
+        ("22008", "SELECT date '10000-01-01'"),
+        ("22008", "SELECT time '24:00'"),
+        ("22008", "SELECT timetz '24:00+00'::time"),
+        ("22008", "SELECT age(timestamp 'infinity')"),
+        ("22007", "UPDATE t SET a = 'today'; SELECT a::date FROM t"),
+        ("22023", "SET TIME ZONE 'CET-1CEST,M3.5.0,M10.5.0/3'"),
+        ("0A000", "SELECT count(*) OVER (ORDER BY current_time RANGE interval '1h' PRECEDING)"),
+        ("0A000", """ALTER TABLE t ADD CHECK (a COLLATE "de-x-icu" > 'a')"""),
+        ("0A000", NOCASE + "SELECT a COLLATE ci LIKE 'x' FROM t"),
+        ("0A000", NOCASE + "CREATE TYPE p AS (a text COLLATE ci)"),
+        ("0A000", "SELECT lo_import('missing')"),
+        ("0A000", "SELECT xmlelement(name a)"),
+        ("0A000", "WITH RECURSIVE r(n) AS (SELECT 1 UNION SELECT n FROM r) CYCLE n SET c USING p SELECT n FROM r"),
+        ("0A000", "BEGIN; PREPARE TRANSACTION 'x'"),
+        *[("0A000", f"CREATE TABLE u (v {name})") for name in ("macaddr", "money", "point", "xml")],
+    ],
+    "functions": [("22008", "SELECT to_date('03', 'MM')")],
+    "text-search": [
+        ("0A000", "CREATE TEXT SEARCH CONFIGURATION c (COPY = english)"),
+        ("42P17", "CREATE INDEX ON t USING gin (to_tsvector(a))"),
+    ],
+    "extensions": [
+        ("0A000", "CREATE EXTENSION postgis"),
+        ("0A000", "CREATE EXTENSION citext; ALTER EXTENSION citext ADD TABLE t"),
+        ("42804", 'CREATE EXTENSION citext; CREATE TABLE u (v citext COLLATE "de-x-icu")'),
+        ("0A000", "CREATE EXTENSION pgcrypto; SELECT gen_salt('md5')"),
+        ("0A000", "CREATE EXTENSION pgcrypto; SELECT pgp_sym_encrypt('a', 'b')"),
+        ("54000", "CREATE EXTENSION pgcrypto; SELECT crypt('a', gen_salt('bf', 17))"),
+    ],
+    "ranges": [
+        ("0A000", "CREATE TABLE u (r int4multirange, EXCLUDE USING gist (r WITH &&))"),
+        ("0A000", "CREATE DISTRIBUTED TABLE u (r int4range, EXCLUDE USING gist (r WITH &&))"),
+        ("0A000", "CREATE TYPE r AS RANGE (subtype = jsonb)"),
+        ("22008", "SELECT daterange '[2025-01-01,9999-12-31]'"),
+        ("22007", "SELECT daterange '[today,)'"),
+    ],
+    "vectors": [("42883", "CREATE EXTENSION vector; SELECT array_to_vector(ARRAY[1], 1, true)")],
+    "routines": [
+        ("0A000", "CREATE FUNCTION f() RETURNS int LANGUAGE c AS 'f'"),
+        ("0A000", "CREATE AGGREGATE s(int) (sfunc = int4pl, stype = int, sortop = <)"),
+        ("42883", "CREATE AGGREGATE s(float8) (sfunc = float8_accum, stype = float8[], initcond = '{0,0,0}')"),
+        ("0A000", "CREATE FUNCTION f(int) RETURNS int IMMUTABLE RETURN (SELECT id FROM t); CREATE INDEX ON t (f(id))"),
+        ("42703", "CREATE FUNCTION f(t) RETURNS int IMMUTABLE RETURN 1; CREATE INDEX ON t (f(t))"),
+        ("0A000", SAME + "CREATE OPERATOR == (rightarg = int, function = same)"),
+        ("42883", "CREATE FUNCTION pg_temp.f() RETURNS int RETURN 1; ALTER TABLE t ALTER id SET DEFAULT pg_temp.f()"),
+    ],
+    "plpgsql": [
+        ("2202E", "DO 'DECLARE a int[]; BEGIN a[0] := 1; END'"),
+        ("0A000", "SET plpgsql.extra_errors = 'all'"),
+    ],
+    "triggers": [
+        ("0A000", "CREATE EVENT TRIGGER e ON ddl_command_end EXECUTE FUNCTION f()"),
+        (
+            "42883",
+            f"CREATE FUNCTION pg_temp.f() {TRIGGER} CREATE TRIGGER g AFTER INSERT ON t EXECUTE FUNCTION pg_temp.f()",
+        ),
+    ],
+    "definitions": [
+        ("0A000", PAIR + "CREATE TABLE u OF pair"),
+        ("0A000", PAIR + "CREATE TABLE u (p pair); ALTER TYPE pair ALTER ATTRIBUTE x TYPE text"),
+        ("0A000", "CREATE VIEW v AS SELECT 1 AS n; CREATE TABLE u (r v)"),
+        ("0A000", "CREATE TEMP TABLE u (r t)"),
+        ("0A000", "CREATE SEQUENCE s; CREATE DOMAIN d AS int DEFAULT nextval('s')"),
+        ("0A000", "CREATE DOMAIN d AS int[]; CREATE TABLE u (v d[])"),
+        ("0A000", SAME + "CREATE STATISTICS s ON (same(id)), a FROM t"),
+        ("55000", "CREATE VIEW v AS SELECT DISTINCT a FROM t; DELETE FROM v"),
+        ("0A000", "CREATE DATABASE d; CREATE DATABASE e TEMPLATE d"),
+        ("0A000", "CREATE SCHEMA s CREATE TABLE u (n int)"),
+        ("0A000", "CREATE RULE r AS ON INSERT TO t DO NOTHING"),
+        ("0A000", "CREATE TABLE u () INHERITS (t)"),
+        ("0A000", "CREATE FOREIGN TABLE u (n int) SERVER s"),
+        ("0A000", "CLUSTER t USING t_pkey"),
+        ("0A000", "CREATE CAST (text AS int) WITH INOUT"),
+        ("0A000", "CREATE OPERATOR CLASS c FOR TYPE int USING btree AS OPERATOR 1 <"),
+        ("0A000", "CREATE PUBLICATION p"),
+        ("42701", "CREATE INDEX ON t (a, a)"),
+    ],
+    "partitions": [
+        ("0A000", PAIR + "CREATE TABLE u (p pair) PARTITION BY LIST (p)"),
+        ("0A000", 'CREATE TABLE u (a text COLLATE "de-x-icu") PARTITION BY RANGE (a)'),
+    ],
+    "transactions": [
+        ("25001", "BEGIN; SAVEPOINT s; SELECT pg_export_snapshot()"),
+        ("25001", "DO 'BEGIN VACUUM; END'"),
+        ("2D000", "BEGIN; DO 'BEGIN COMMIT; END'"),
+    ],
+    "catalogs": [
+        ("42P01", "DELETE FROM pg_class"),
+        ("0A000", "GRANT SELECT ON pg_class TO PUBLIC"),
+        ("0A000", "COMMENT ON TABLE pg_class IS 'x'"),
+        ("42704", "CREATE TABLE u (v int2vector)"),
+    ],
+}
+"""For each page, the SQLSTATE of the last statement of a script."""
+
+TRUE = {
+    "sql": [
+        "UPDATE t SET a = 'y', a = 'z' RETURNING a = 'z'",
+        "SELECT 'ab' ~ 'a' || 'b'",
+        "SELECT bool_and(x::int IS NOT NULL) FROM (VALUES ('a'), ('b')) AS v (x)",
+        "CREATE TABLE u (b bpchar); INSERT INTO u VALUES ('a ') RETURNING octet_length(b) = 1",
+        """SELECT upper('ä' COLLATE "C") = 'Ä'""",
+    ],
+    "functions": ["SELECT pg_column_size(1) = 4 AND pg_column_size('abc'::text) = 7", "SELECT upper('ß') = 'ß'"],
+    "text-search": ["SELECT count(*) = 29 FROM pg_ts_config"],
+    "routines": [
+        "CREATE FUNCTION f(a text) RETURNS bool LANGUAGE plpgsql AS $$BEGIN RETURN a > 'Z'; END$$;"
+        """SELECT f('a' COLLATE "de-x-icu")"""
+    ],
+    "ranges": ["SELECT numrange(1, 3) @> 2"],
+    "definitions": [
+        "CREATE VIEW v AS SELECT * FROM t; UPDATE v SET a = 'y'; SELECT a = 'y' FROM t",
+        "CREATE DOMAIN d AS int; SELECT pg_typeof(1::d) = 'integer'::regtype",
+        "COMMENT ON SCHEMA public IS 'x'; SELECT obj_description('public'::regnamespace) IS DISTINCT FROM 'x'",
+    ],
+    "catalogs": [
+        "SELECT count(*) = 0 FROM pg_attribute WHERE attrelid = 't'::regclass AND attnum < 0",
+        "CREATE MATERIALIZED VIEW m AS SELECT 1::oid AS o; SELECT pg_typeof(o) = 'bigint'::regtype FROM m",
+        "SELECT count(*) = 0 FROM pg_index WHERE indrelid = 'pg_class'::regclass",
+    ],
+    "postgresql-clients": ["SELECT pg_typeof(pg_sleep(0)) = 'text'::regtype", "BEGIN; VACUUM t; SELECT id = 1 FROM t"],
+}
+"""For each page, scripts whose last statement returns true."""
+
+
+@pytest.fixture
+def con():
+    with closing(exdbsql.connect()) as connection:
+        connection.autocommit = True
+        yield connection
+
+
+def run_all_but_last(con, script):
+    """Returns the last statement."""
+    *setup, last = split_statements(TABLE + script)
+    for statement in setup:
+        con.execute(statement.text)
+    return last.text
+
+
+@pytest.mark.parametrize(("page", "sqlstate", "script"), [(page, *case) for page in REFUSED for case in REFUSED[page]])
+def test_a_documented_refusal(con, page, sqlstate, script):
+    last = run_all_but_last(con, script)
+    with pytest.raises(exdbsql.Error) as raised:
+        con.execute(last)
+    assert raised.value.sqlstate == sqlstate, f"{page}.md: {raised.value.message}"
+
+
+@pytest.mark.parametrize(("page", "script"), [(page, script) for page in TRUE for script in TRUE[page]])
+def test_a_documented_result(con, page, script):
+    assert con.execute(run_all_but_last(con, script)).fetchall() == [(True,)], f"{page}.md"
+
+
+def names_in(page, start, end):
+    """The code spans of a page between two texts."""
+    text = (ROOT / "docs" / page).read_text(encoding="utf-8")
+    return set(re.findall(r"`([^`]+)`", text.partition(start)[2].partition(end)[0]))
+
+
+def test_the_listed_types_are_the_base_types(con):
+    listed = names_in("sql.md", "| Group | Types |", "\n\n")
+    listed |= names_in("catalogs.md", "## Types of the catalogs", "## Sizes") - {"reg", "information_schema"}
+    unlisted = con.execute(
+        "SELECT typname FROM pg_type WHERE typtype = 'b' AND typname !~ '^(_|reg)'"
+        " AND oid NOT IN (SELECT name::regtype::oid FROM unnest(?::text[]) AS name)",
+        [sorted(listed)],
+    )
+    assert {name for (name,) in unlisted} == {"pg_ndistinct", "pg_dependencies", "pg_mcv_list"}  # only in catalogs
+
+
+def test_the_listed_extensions_are_the_available_ones(con):
+    available = {name for (name,) in con.execute("SELECT name FROM pg_available_extensions")}
+    assert names_in("extensions.md", "# Extensions", "```") == available - {"plpgsql"}
+
+
+@pytest.mark.parametrize("name", ["Connection", "Cursor"])
+def test_the_members_that_asyncio_lacks_are_listed(name):
+    missing = set(dir(getattr(exdbsql, name))) - set(dir(getattr(exdbsql, f"Async{name}")))
+    documented = {re.sub(r"\(.*", "", span) for span in names_in("python-api.md", f"\n## {name}\n", "\n## ")}
+    without_effect = {"nextset", "setinputsizes", "setoutputsize"}
+    unlisted = (missing & documented) - without_effect - names_in("python-api.md", "## asyncio", "\n## ")
+    assert [member for member in unlisted if not member.endswith("Error")] == []
+
+
+def test_ddl_on_different_objects_conflicts_if_one_depends_on_the_other(tmp_path):
+    with closing(exdbsql.connect(tmp_path / "db")) as first, closing(exdbsql.connect(tmp_path / "db")) as second:
+        second.autocommit = True
+        second.execute("CREATE TABLE t (id int, a text)")
+        second.execute("CREATE TABLE log (n int)")
+        first.execute("INSERT INTO log VALUES (1)")
+        first.execute("CREATE VIEW v AS SELECT a FROM t")
+        second.execute("ALTER TABLE t DROP COLUMN a")
+        with pytest.raises(exdbsql.ConflictError):
+            first.commit()
+
+
+def test_no_page_installs_the_project_by_name():
+    by_name = re.compile(r"pip install ['\"]?exdbsql")
+    assert [page.name for page in DOCUMENTS if by_name.search(page.read_text(encoding="utf-8"))] == []
