@@ -14,9 +14,16 @@ NOCASE = "CREATE COLLATION ci (provider = icu, locale = 'und-u-ks-level2', deter
 PAIR = "CREATE TYPE pair AS (x int, y int);"
 SAME = "CREATE FUNCTION same(int) RETURNS int IMMUTABLE RETURN $1;"
 TRIGGER = "RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END';"
+DEFERRED = "CREATE CONSTRAINT TRIGGER g AFTER DELETE ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION f();"
+HASHED = "CREATE TYPE e AS ENUM ('a'); CREATE TABLE u (v e) PARTITION BY HASH (v);"
 
 REFUSED = {
     "sql": [
+        ("0A000", "SELECT count(DISTINCT id) OVER () FROM t"),
+        ("0A000", NOCASE + "CREATE DISTRIBUTED TABLE u (a text COLLATE ci PRIMARY KEY)"),
+        ("0A000", NOCASE + "CREATE TABLE u (a text COLLATE ci UNIQUE DEFERRABLE)"),
+        ("0A000", NOCASE + "CREATE TABLE u (a text COLLATE ci PRIMARY KEY, b text COLLATE ci REFERENCES u)"),
+        ("42P17", "CREATE INDEX ON t (JSON_VALUE(a::jsonb, '$' RETURNING timestamptz))"),
         ("0A000", "SELECT t *< t FROM t"),
         ("42P16", "CREATE TABLE u AS SELECT ROW(1, 2) AS r"),
         ("0A000", "SELECT '(1,a)'::record"),
@@ -47,12 +54,15 @@ REFUSED = {
         ("0A000", "BEGIN; PREPARE TRANSACTION 'x'"),
         *[("0A000", f"CREATE TABLE u (v {name})") for name in ("macaddr", "money", "point", "xml")],
     ],
-    "functions": [("22008", "SELECT to_date('03', 'MM')")],
+    "functions": [("42601", "SELECT COLLATION FOR (a) FROM t"), ("22008", "SELECT to_date('03', 'MM')")],
     "text-search": [
         ("0A000", "CREATE TEXT SEARCH CONFIGURATION c (COPY = english)"),
         ("42P17", "CREATE INDEX ON t USING gin (to_tsvector(a))"),
     ],
     "extensions": [
+        ("42883", "CREATE EXTENSION btree_gist; SELECT 1 <-> 2"),
+        ("42704", "CREATE EXTENSION citext; ALTER TYPE citext RENAME TO c"),
+        ("42804", "CREATE EXTENSION citext; CREATE TABLE u (a citext PRIMARY KEY, b text REFERENCES u)"),
         ("0A000", "CREATE EXTENSION postgis"),
         ("0A000", "CREATE EXTENSION citext; ALTER EXTENSION citext ADD TABLE t"),
         ("42804", 'CREATE EXTENSION citext; CREATE TABLE u (v citext COLLATE "de-x-icu")'),
@@ -69,6 +79,9 @@ REFUSED = {
     ],
     "vectors": [("42883", "CREATE EXTENSION vector; SELECT array_to_vector(ARRAY[1], 1, true)")],
     "routines": [
+        ("0A000", "CREATE FUNCTION f(int) RETURNS float8 IMMUTABLE RETURN random(); CREATE INDEX ON t (f(id))"),
+        ("0A000", "CREATE VIEW v AS SELECT 1 AS n; CREATE FUNCTION f(v.n%TYPE) RETURNS int RETURN 1"),
+        ("0A000", "CREATE AGGREGATE s(int ORDER BY int) (sfunc = int4pl, stype = int)"),
         ("0A000", "CREATE FUNCTION f() RETURNS int LANGUAGE c AS 'f'"),
         ("0A000", "CREATE AGGREGATE s(int) (sfunc = int4pl, stype = int, sortop = <)"),
         ("42883", "CREATE AGGREGATE s(float8) (sfunc = float8_accum, stype = float8[], initcond = '{0,0,0}')"),
@@ -82,6 +95,7 @@ REFUSED = {
         ("0A000", "SET plpgsql.extra_errors = 'all'"),
     ],
     "triggers": [
+        ("55006", f"CREATE FUNCTION f() {TRIGGER} {DEFERRED} BEGIN; DELETE FROM t; ALTER TABLE t RENAME TO u"),
         ("0A000", "CREATE EVENT TRIGGER e ON ddl_command_end EXECUTE FUNCTION f()"),
         (
             "42883",
@@ -89,6 +103,8 @@ REFUSED = {
         ),
     ],
     "definitions": [
+        ("0A000", 'CREATE TYPE p AS (a text COLLATE "de-x-icu")'),
+        ("0A000", "CREATE TEMP TABLE u (a int, b int); CREATE STATISTICS s ON a, b FROM u"),
         ("0A000", PAIR + "CREATE TABLE u OF pair"),
         ("0A000", PAIR + "CREATE TABLE u (p pair); ALTER TYPE pair ALTER ATTRIBUTE x TYPE text"),
         ("0A000", "CREATE VIEW v AS SELECT 1 AS n; CREATE TABLE u (r v)"),
@@ -109,10 +125,17 @@ REFUSED = {
         ("42701", "CREATE INDEX ON t (a, a)"),
     ],
     "partitions": [
+        ("0A000", HASHED + "ALTER TYPE e RENAME VALUE 'a' TO 'b'"),
+        ("0A000", HASHED + "CREATE POLICY p ON u USING (tableoid > 0)"),
+        ("0A000", NOCASE + "CREATE TABLE u (a text COLLATE ci) PARTITION BY LIST (a)"),
         ("0A000", PAIR + "CREATE TABLE u (p pair) PARTITION BY LIST (p)"),
         ("0A000", 'CREATE TABLE u (a text COLLATE "de-x-icu") PARTITION BY RANGE (a)'),
     ],
     "transactions": [
+        ("25001", "DO 'BEGIN CREATE INDEX CONCURRENTLY ON t (a); END'"),
+        ("25001", "DO 'BEGIN CREATE DATABASE d; END'"),
+        ("25001", "DO 'BEGIN DISCARD ALL; END'"),
+        ("25001", "DO 'BEGIN SCATTER t TO ALL; END'"),
         ("25001", "BEGIN; SAVEPOINT s; SELECT pg_export_snapshot()"),
         ("25001", "DO 'BEGIN VACUUM; END'"),
         ("2D000", "BEGIN; DO 'BEGIN COMMIT; END'"),
@@ -137,8 +160,10 @@ TRUE = {
     "functions": ["SELECT pg_column_size(1) = 4 AND pg_column_size('abc'::text) = 7", "SELECT upper('ß') = 'ß'"],
     "text-search": ["SELECT count(*) = 29 FROM pg_ts_config"],
     "routines": [
-        "CREATE FUNCTION f(a text) RETURNS bool LANGUAGE plpgsql AS $$BEGIN RETURN a > 'Z'; END$$;"
-        """SELECT f('a' COLLATE "de-x-icu")"""
+        (
+            "CREATE FUNCTION f(a text) RETURNS bool LANGUAGE plpgsql AS $$BEGIN RETURN a > 'Z'; END$$;"
+            """SELECT f('a' COLLATE "de-x-icu")"""
+        )
     ],
     "ranges": ["SELECT numrange(1, 3) @> 2"],
     "definitions": [
@@ -203,7 +228,7 @@ def test_the_listed_types_are_the_base_types(con):
 
 def test_the_listed_extensions_are_the_available_ones(con):
     available = {name for (name,) in con.execute("SELECT name FROM pg_available_extensions")}
-    assert names_in("extensions.md", "# Extensions", "```") == available - {"plpgsql"}
+    assert names_in("extensions.md", "# Extensions", "They have") == available - {"plpgsql"}
 
 
 @pytest.mark.parametrize("name", ["Connection", "Cursor"])
@@ -230,3 +255,33 @@ def test_ddl_on_different_objects_conflicts_if_one_depends_on_the_other(tmp_path
 def test_no_page_installs_the_project_by_name():
     by_name = re.compile(r"pip install ['\"]?exdbsql")
     assert [page.name for page in DOCUMENTS if by_name.search(page.read_text(encoding="utf-8"))] == []
+
+
+@pytest.mark.parametrize("row_locks", ["wait", "optimistic"])
+@pytest.mark.parametrize(("level", "seen"), [("READ COMMITTED", 2), ("REPEATABLE READ", 1), ("SERIALIZABLE", 1)])
+def test_a_reader_neither_waits_nor_fails_because_of_changed_rows(tmp_path, row_locks, level, seen):
+    with closing(exdbsql.connect(tmp_path / "db")) as reader, closing(exdbsql.connect(tmp_path / "db")) as writer:
+        writer.execute("CREATE TABLE t AS SELECT 1 AS n")
+        writer.commit()
+        for session in (reader, writer):
+            session.autocommit = True
+            session.execute(f"SET row_locks = {row_locks}")
+            session.execute(f"BEGIN ISOLATION LEVEL {level}")
+        writer.execute("UPDATE t SET n = 2")
+        assert reader.execute("SELECT n FROM t").fetchall() == [(1,)]
+        writer.execute("COMMIT")
+        assert reader.execute("SELECT n FROM t").fetchall() == [(seen,)]
+        assert reader.execute("COMMIT").statusmessage == "COMMIT"
+
+
+def test_a_failed_concurrent_build_leaves_no_index(con):
+    con.execute("CREATE TABLE t AS SELECT 1 AS n FROM generate_series(1, 2)")
+    with pytest.raises(exdbsql.IntegrityError):
+        con.execute("CREATE UNIQUE INDEX CONCURRENTLY i ON t (n)")
+    assert con.execute("SELECT to_regclass('i')").fetchall() == [(None,)]
+
+
+def test_no_handler_catches_a_timeout(con):
+    con.execute("SET statement_timeout = 300")
+    with pytest.raises(exdbsql.OperationalError, match="statement_timeout"):
+        con.execute("DO 'BEGIN PERFORM pg_sleep(60); EXCEPTION WHEN query_canceled THEN NULL; END'")
