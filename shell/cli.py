@@ -18,6 +18,7 @@ from exdbsql.shell.render.settings import FORMATS
 from exdbsql.shell.subcommands.backup import backup, restore, verify
 from exdbsql.shell.subcommands.dump import dump
 from exdbsql.shell.subcommands.exits import or_exit
+from exdbsql.shell.subcommands.importing import import_
 from exdbsql.shell.subcommands.init import init
 from exdbsql.shell.subcommands.status import status
 
@@ -240,6 +241,7 @@ main.add_command(backup)
 main.add_command(restore)
 main.add_command(verify)
 main.add_command(dump)
+main.add_command(import_)
 
 if __name__ == "__main__":
     main()

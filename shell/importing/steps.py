@@ -13,6 +13,8 @@ class Options:
     """The user's choices about reading a source. None means that the source decides."""
 
     keep_case: bool = False
+    format: str | None = None  # of data files: "csv", "jsonl" or "parquet"
+    append: bool = False  # the rows go into existing tables
     table: str | None = None
     encoding: str | None = None
     delimiter: str | None = None
@@ -38,6 +40,8 @@ class Definition:
     subject: str  # for messages, such as `index "by_name"`
     sql: str
     required: bool = False
+    fallback: "Definition | None" = None  # runs if the target refuses `sql`
+    schema: str | None = None  # of unqualified names, if the source has changed the search path
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +76,17 @@ class Table:
 
 
 @dataclass(frozen=True, slots=True)
+class Writes:
+    """Data in the form of statements, which insert into a table or, without a name, write large objects."""
+
+    name: Name | None
+    read: Callable[[], Iterator[Definition]]
+
+
+Step = Definition | Table | Writes
+
+
+@dataclass(frozen=True, slots=True)
 class Plan:
     """The contents of a source, in the order of loading."""
 
@@ -81,3 +96,13 @@ class Plan:
     # The next value of the sequence of each table and column.
     next_values: Mapping[tuple[Name, str], int] = field(default_factory=dict)
     omissions: Sequence[Omission] = ()
+    # A source in the target's own dialect keeps its order. Its definitions create its tables.
+    script: Sequence[Step] = ()
+    # The arguments of setval(), by the name of the sequence as SQL.
+    positions: Mapping[str, tuple[int, bool]] = field(default_factory=dict)
+    large_objects: Sequence[int] = ()
+
+    def steps(self) -> list[Step]:
+        """Returns everything to run, in order. As a step, a `Table` stands only for its rows."""
+        creates = [Definition(f'table "{table.name.name}"', table.create, required=True) for table in self.tables]
+        return [*self.before, *creates, *self.tables, *self.after, *self.script]

@@ -1,0 +1,1 @@
+"""Runs the steps of an import on the target, in one transaction."""

@@ -1,0 +1,111 @@
+"""Runs a plan in one transaction, so that an error, an interrupt or a crash leaves the target as it was."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
+from typing import Final, Literal, NamedTuple
+
+from exdbsql import Connection
+from exdbsql.schema.errors import DataError
+from exdbsql.session.session import Session
+from exdbsql.shell.importing.loading import data_only, existing
+from exdbsql.shell.importing.loading.sequences import advance_sequences, positions
+from exdbsql.shell.importing.loading.target import Target
+from exdbsql.shell.importing.objects import created_object
+from exdbsql.shell.importing.steps import Definition, Name, Omission, Plan, Step, Table, Writes
+from exdbsql.shell.importing.translation.names import qualified
+from exdbsql.shell.render.progress import progress_bar
+
+IfExists = Literal["refuse", "replace", "append"]
+
+_SETTINGS: Final = (
+    "TimeZone = 'UTC'",
+    "DateStyle = 'ISO, MDY'",
+    "statement_timeout = 0",
+    "idle_in_transaction_session_timeout = 0",
+)
+
+
+class Report(NamedTuple):
+    """The rows that each table has received, and what did not reach the target."""
+
+    rows: dict[Name, int]
+    omissions: list[Omission]
+
+
+def definitions(plan: Plan) -> Iterator[Definition]:
+    """Yields the statements that an import runs in an empty database, apart from the data."""
+    yield from (step for step in plan.steps() if isinstance(step, Definition))
+    yield from positions(plan)
+
+
+def load(connection: Connection, plan: Plan, *, if_exists: IfExists = "refuse", only_data: bool = False) -> Report:
+    """Begins a transaction, and loads the plan. The caller commits."""
+    if isinstance(connection.session, Session):
+        connection.session.may_use_files = False  # a dump's functions run in this session
+    connection.autocommit = True
+    target = Target(connection)
+    for statement in (*(f"SET {setting}" for setting in _SETTINGS), "BEGIN"):
+        target.query(statement)
+    if if_exists == "replace":
+        for oid in plan.large_objects:
+            target.query(f"SELECT lo_unlink(oid) FROM pg_largeobject_metadata WHERE oid = {oid}")
+    rows = _fill(target, plan, if_exists) if only_data else _create(target, plan, if_exists)
+    return Report(rows, list(dict.fromkeys([*plan.omissions, *target.omissions])))
+
+
+def _create(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
+    steps = plan.steps()
+    objects = [item for item in map(created_object, definitions(plan)) if item is not None]
+    tables = [item.name for item in objects if item.kind == "table"]
+    if undefined := [name for name in _names(steps) if name not in tables]:
+        raise DataError(
+            f"the source has rows for {qualified(undefined[0])}, but does not define that table",
+            hint="Use --data-only to load into existing tables.",
+        )
+    secured = existing.secured_tables(target)
+    clear = existing.drop_existing if if_exists == "replace" else existing.refuse_existing
+    clear(target, existing.in_current_schema(target, objects))
+    rows = _run(target, [*steps, *positions(plan)], {})
+    existing.keep_secured(target, secured)
+    return dict.fromkeys(tables, 0) | rows
+
+
+def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
+    steps: list[Table | Writes] = []
+    for step in plan.steps():
+        if not isinstance(step, Definition):
+            steps.append(data_only.match_columns(target, step) if isinstance(step, Table) else step)
+    names, appends = _names(steps), if_exists == "append"
+    with nullcontext() if appends else data_only.without_triggers(target, names):
+        if not appends:
+            data_only.ensure_empty(target, names, truncate=if_exists == "replace")
+        elif names:  # concurrent writes would falsify the counts
+            target.attempt(f"LOCK TABLE {', '.join(map(qualified, names))} IN SHARE ROW EXCLUSIVE MODE")
+        with data_only.in_key_order(target, steps) as ordered:
+            rows = _run(target, ordered, {name: target.count(name) for name in names})
+    advance_sequences(target, plan, names)
+    return rows
+
+
+def _names(steps: Sequence[Step]) -> list[Name]:
+    return list(dict.fromkeys(step.name for step in steps if not isinstance(step, Definition) and step.name))
+
+
+def _run(target: Target, steps: Sequence[Step], rows_before: dict[Name, int]) -> dict[Name, int]:
+    rows: Counter[Name] = Counter()
+    with progress_bar("import", unit=" steps") as report:
+        for done, step in enumerate(steps, 1):
+            if isinstance(step, Definition):
+                target.define(step)
+            elif isinstance(step, Table):
+                rows[step.name] += target.copy(step)
+            else:
+                count = sum(map(target.require, step.read()))
+                if step.name is not None:
+                    rows[step.name] += count
+            report(done, len(steps))
+    for name, count in rows.items():
+        if (found := target.count(name) - rows_before.get(name, 0)) != count:
+            raise DataError(f"the source has {count:,} rows for {qualified(name)}, but the table gained {found:,}")
+    return dict(rows)

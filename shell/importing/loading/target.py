@@ -1,0 +1,128 @@
+"""The statements of an import on the target's connection."""
+
+import re
+from collections.abc import Sequence
+from contextlib import closing
+from typing import Any, Final
+
+from exdbsql import Connection
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import ClusterError, DataError, Error
+from exdbsql.shell.importing.steps import Definition, Name, Omission, Table
+from exdbsql.shell.importing.translation.names import literal, qualified, quote_all
+from exdbsql.shell.render.progress import progress_bar
+
+# These errors describe the connection, the transaction or the machine, and not the statement.
+_FATAL_STATES: Final = ("08", "25", "40", "53", "55P03", "57", "58")
+_COPY_PLACE: Final = re.compile(r'^COPY .*?, line (\d+)(?:, column (.*?))?(?:: "|$)', re.MULTILINE)
+
+
+class Target:
+    """A connection in a transaction. It collects what the database has refused or warned of."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self.omissions: list[Omission] = []
+
+    def query(self, sql: str) -> Sequence[tuple[Any, ...]]:
+        """Runs a statement, and returns its rows."""
+        return self._connection.session.execute(sql).rows
+
+    def value(self, sql: str) -> Any:
+        """Returns the only value of a query."""
+        return self.query(sql)[0][0]
+
+    def oid(self, name: Name) -> int | None:
+        """Returns the OID of a relation, or None if it does not exist."""
+        found: int | None = self.value(f"SELECT to_regclass({literal(qualified(name))})::oid")
+        return found
+
+    def count(self, name: Name) -> int:
+        """Counts the rows of a table."""
+        return int(self.value(f"SELECT count(*) FROM {qualified(name)}"))
+
+    def column_types(self, name: Name) -> dict[str, str]:
+        """Returns the SQL type of each column."""
+        rows = self.query(
+            "SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute "
+            f"WHERE attrelid = {self.oid(name) or 0} AND attnum > 0 AND NOT attisdropped ORDER BY attnum"
+        )
+        return {row[0]: row[1] for row in rows}
+
+    def attempt(self, sql: str) -> Error | None:
+        """Runs a statement in a savepoint. Returns the error if the database refuses it."""
+        refusal = None
+        self.query("SAVEPOINT attempt")
+        try:
+            self._execute(sql)
+        except Error as error:
+            if isinstance(error, ClusterError) or error.sqlstate.startswith(_FATAL_STATES):
+                raise
+            self.query("ROLLBACK TO attempt")
+            refusal = error
+        self.query("RELEASE attempt")
+        return refusal
+
+    def require(self, definition: Definition) -> int:
+        """Runs a statement that must succeed, and returns its row count."""
+        try:
+            return self._execute(definition.sql)
+        except Error as error:
+            error.message = f"{definition.subject}: {error.message}"
+            raise
+
+    def define(self, definition: Definition) -> None:
+        """Runs a definition. One that is refused and not required becomes an omission."""
+        if definition.required:
+            self.require(definition)
+            return
+        error = self.attempt(definition.sql)
+        if error is None or error.sqlstate == states.DUPLICATE_SCHEMA:
+            return
+        reason = error.message + (f" ({error.detail.rstrip('.')})" if error.detail else "")
+        is_violated = error.sqlstate in (states.FOREIGN_KEY_VIOLATION, states.CHECK_VIOLATION)
+        if is_violated and self.attempt(f"{definition.sql} NOT VALID") is None:
+            reason = f"added as NOT VALID, so it checks only new rows: {reason}"
+        elif definition.fallback is not None:
+            self.require(definition.fallback)
+            reason += f"; replaced by {definition.fallback.subject}"
+        self.omissions.append(Omission(definition.subject, reason))
+
+    def copy(self, table: Table) -> int:
+        """Loads a table, and returns the number of rows in the source."""
+        types, name, sent = self.column_types(table.name), qualified(table.name), 0
+        if missing := [column for column in table.columns if column not in types]:
+            raise DataError(f"table {name} in the target has no column {quote_all(missing)}")
+        columns = f"({quote_all(table.columns)})" if table.columns else ""
+        try:
+            with (
+                progress_bar(name) as report,
+                closing(self._connection.cursor()) as cursor,
+                cursor.copy(f"COPY {name} {columns} FROM STDIN") as copy,
+            ):
+                for chunk in table.read([types[column] for column in table.columns]):
+                    copy.write(chunk.data)
+                    sent += chunk.rows
+                    report(sent, table.row_count)
+        except Error as error:
+            _locate(error, table)
+            raise
+        return sent if table.row_count is None else table.row_count
+
+    def _execute(self, sql: str) -> int:
+        result = self._connection.session.execute(sql)
+        for notice in result.notices:
+            if notice.startswith("WARNING:"):
+                self.omissions.append(Omission("warning", notice.removeprefix("WARNING:").strip().partition("\n")[0]))
+        return result.rowcount
+
+
+def _locate(error: Error, table: Table) -> None:
+    """Replaces the error's place in the COPY stream by its place in the source."""
+    if (place := _COPY_PLACE.search(error.context or "")) is None:
+        return
+    key = re.match(r"Key \((.*?)\)=", error.detail or "")
+    column = place[2] or error.column or (key and key[1])
+    where = table.locate(int(place[1])) + (f", column {column}" if column else "")
+    error.message = f"{where}: {error.message}"
+    error.context = error.hint = None  # the hints name options of COPY

@@ -1,0 +1,63 @@
+"""Finds the object that a statement creates, without parsing the rest, which the target may not support."""
+
+from collections.abc import Iterator, Sequence
+from itertools import takewhile
+from typing import Final, NamedTuple
+
+from exdbsql.schema.base.tokens import Token, scan
+from exdbsql.shell.importing.steps import Definition, Name
+from exdbsql.shell.importing.translation.names import qualified
+
+RELATIONS: Final = ("table", "view", "materialized view", "sequence")
+TYPES: Final = ("type", "domain")
+_ROUTINES: Final = ("function", "procedure", "aggregate")
+_MODIFIERS: Final = ("or", "replace", "unlogged", "recursive", "materialized", "replicated", "distributed", "local")
+
+
+class SchemaObject(NamedTuple):
+    """An object that is not part of a table."""
+
+    kind: str
+    name: Name
+    arguments: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.kind} {qualified(self.name)}{self.arguments}"
+
+
+def created_object(definition: Definition) -> SchemaObject | None:
+    """Returns the relation, type, collation or routine that the statement creates."""
+    tokens = list(scan(definition.sql))
+    if not tokens or not tokens[0].is_word("create"):
+        return None
+    at = 1 + len(list(takewhile(lambda token: token.is_word(*_MODIFIERS), tokens[1:])))
+    if at + 1 >= len(tokens) or not tokens[at].is_word(*RELATIONS, *TYPES, *_ROUTINES, "collation"):
+        return None
+    kind = "materialized view" if tokens[at - 1].is_word("materialized") else tokens[at].value
+    name, rest = read_name(tokens[at + 1 :], definition.schema)
+    return SchemaObject(kind, name, " ".join(_signature(definition.sql, rest)) if kind in _ROUTINES else "")
+
+
+def read_name(tokens: Sequence[Token], schema: str | None) -> tuple[Name, Sequence[Token]]:
+    """Returns the first name after IF [NOT] EXISTS and ONLY, and the tokens that follow it."""
+    for prefix in (("if", "not", "exists"), ("if", "exists"), ("only",)):
+        if all(map(Token.is_word, tokens, prefix)):
+            tokens = tokens[len(prefix) :]
+    while len(tokens) > 2 and tokens[1].is_symbol("."):
+        schema, tokens = tokens[0].value, tokens[2:]
+    return Name(schema, tokens[0].value if tokens else ""), tokens[1:]
+
+
+def _signature(sql: str, tokens: Sequence[Token]) -> Iterator[str]:
+    """Yields the parameter list without its defaults, as DROP takes it."""
+    depth, in_default = 0, False
+    for token in tokens:
+        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
+        if depth == 0 or (depth == 1 and token.is_symbol(",")):
+            in_default = False
+        elif token.is_word("default") or token.is_symbol("="):
+            in_default = True
+        if not in_default:
+            yield sql[token.start : token.end]
+        if depth == 0:
+            return

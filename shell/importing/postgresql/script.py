@@ -1,0 +1,209 @@
+"""Turns the script of pg_dump into a plan.
+
+Only the kinds of statement that build a database run. Transaction control and the drops of ``--clean`` are skipped,
+because the loader decides both. Backslash commands and all other statements become omissions.
+"""
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from itertools import islice, takewhile
+from typing import IO, Final
+
+from exdbsql.schema.base.encodings import python_encoding
+from exdbsql.schema.base.statements import first_keywords, split_statements
+from exdbsql.schema.base.tokens import Token, TokenKind, scan
+from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.shell.commands.scripts import inputs
+from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
+from exdbsql.shell.importing.copy_text import encode_lines
+from exdbsql.shell.importing.objects import RELATIONS, created_object, read_name
+from exdbsql.shell.importing.postgresql.spool import Records
+from exdbsql.shell.importing.steps import Chunk, Definition, Name, Omission, Plan, Step, Table, Writes
+from exdbsql.shell.importing.translation.names import qualified, quote
+from exdbsql.shell.render.progress import progress_bar
+
+_CALL: Final = re.compile(r"SELECT (?:pg_catalog\.)?(\w+)\(", re.IGNORECASE)
+_SETVAL: Final = re.compile(r"'((?:[^']|'')+)', *(-?\d+)(?:, *(true|false))?\)", re.IGNORECASE)
+_SUBJECT_LENGTH: Final = 100
+
+
+class _DumpLines(Lines):
+    """Notices a dump that lacks its closing comment."""
+
+    is_unfinished = False
+
+    def __next__(self) -> str:
+        line = super().__next__()
+        if line.startswith("-- PostgreSQL database dump"):
+            self.is_unfinished = "complete" not in line
+        return line
+
+    def copy_rows(self) -> Iterator[str]:
+        for line in self._lines:
+            if (row := line.rstrip("\r\n")) == "\\.":
+                return
+            yield row
+        raise DataError(f"{self.name} is incomplete: it ends inside the rows of a table")
+
+
+def read_script(lines: Iterable[str], name: str, spool: IO[bytes], encoding: str | None) -> Plan:
+    """Reads a whole script. The plan reads its data from `spool`."""
+    try:
+        return _Reader(_DumpLines(lines, name), spool, encoding).read()
+    except ScriptEncodingError as error:
+        raise DataError(str(error).partition("; ")[0], hint="--encoding names the encoding.") from None
+
+
+class _Reader:
+    def __init__(self, lines: _DumpLines, spool: IO[bytes], encoding: str | None) -> None:
+        self._lines, self._spool, self._encoding = lines, spool, encoding
+        lines.encoding = encoding or lines.encoding
+        self._place = lines.name
+        self._schema: str | None = None
+        self._steps: list[Step] = []
+        self._omissions: list[Omission] = []
+        self._positions: dict[str, tuple[int, bool]] = {}
+        self._large_objects: list[int] = []
+        self._relations: set[Name] = set()
+        self._writes = Records(spool)
+
+    def read(self) -> Plan:
+        for item in inputs(self._lines):
+            self._place = f"{self._lines.name}, line {item.line}"
+            if item.text.lstrip().startswith("\\"):
+                self._command(item.text)
+            else:
+                for sql in self._split(item.text):
+                    self._statement(sql)
+        if self._lines.is_unfinished:
+            raise DataError(f"{self._lines.name} is incomplete: the closing comment of pg_dump is missing")
+        return Plan(
+            script=self._steps, positions=self._positions, large_objects=self._large_objects, omissions=self._omissions
+        )
+
+    def _split(self, text: str) -> list[str]:
+        try:
+            return [statement.text for statement in split_statements(text)]
+        except ProgrammingError as error:
+            raise DataError(f"{self._place}: {error.message}") from None
+
+    def _command(self, text: str) -> None:
+        command = text.split()[0]
+        if command in ("\\c", "\\connect") and self._relations:
+            raise DataError(f"{self._place}: the dump has more than one database", hint="Dump each with pg_dump.")
+        if command not in ("\\c", "\\connect", "\\restrict", "\\unrestrict"):
+            self._omit(text, "an import runs no backslash commands")
+
+    def _statement(self, sql: str) -> None:
+        if "\\" in sql and any(token.is_symbol("\\") for token in scan(sql)):
+            raise DataError(f"{self._place}: an import runs no backslash commands")
+        match first_keywords(sql, 3):
+            case ("BEGIN" | "START" | "COMMIT" | "END", *_) | ("CREATE", "DATABASE", *_):
+                pass
+            case ("DROP", *_) if not self._relations:
+                pass
+            case ("CREATE" | "ALTER", "DATABASE" | "ROLE" | "USER" | "GROUP" | "SYSTEM" | "CLUSTER", *_):
+                self._omit(sql, "an import changes only the contents of the database")
+            case ("CREATE" | "ALTER" | "COMMENT" | "GRANT" | "REVOKE" | "REFRESH", *_):
+                self._define(sql)
+            case ("SET", *_):
+                self._set(sql)
+            case ("INSERT", "INTO", *_):
+                self._write(read_name(list(islice(scan(sql), 2, 8)), self._schema)[0], sql)
+            case ("COPY", *_):
+                self._copy(sql)
+            case _:
+                self._call(sql)
+
+    def _define(self, sql: str) -> None:
+        definition, tokens = Definition(_subject(sql), sql, schema=self._schema), list(scan(sql))
+        words = " ".join(token.value if token.kind is TokenKind.WORD else "_" for token in tokens)
+        if (item := created_object(definition)) is not None:
+            definition = replace(
+                definition, subject=f"{item.kind} {qualified(item.name)}", required=item.kind == "table"
+            )
+            if item.kind in RELATIONS:
+                self._relations.add(item.name)
+        elif words.startswith("alter table "):
+            if read_name(tokens[2:], self._schema)[0] not in self._relations:
+                if not re.search(" drop | trigger all$", words):  # from --clean and --disable-triggers
+                    self._omit(sql, "the dump does not create this table")
+                return
+            definition = replace(definition, required=" row level security" in words or " attach partition " in words)
+        elif words.startswith("create policy ") and " as restrictive" in words:
+            table = qualified(read_name(tokens[4:], self._schema)[0])
+            denial = f"CREATE POLICY {quote(tokens[2].value)} ON {table} AS RESTRICTIVE USING (false)"
+            definition = replace(definition, fallback=Definition("a policy that hides all rows", denial))
+        self._steps.append(definition)
+
+    def _set(self, sql: str) -> None:
+        match [token.value for token in scan(sql)][1:]:
+            case ["client_encoding", _, name]:
+                encoding = self._encoding or ("utf-8" if name.upper() == "SQL_ASCII" else python_encoding(name))
+                if encoding is None:
+                    raise DataError(f'{self._place}: the encoding "{name}" is unknown')
+                self._lines.encoding = encoding
+            case ["standard_conforming_strings", _, "off"]:
+                raise DataError(f"{self._place}: dumps with standard_conforming_strings = off are not supported")
+            case ["search_path", _, schema, *_]:
+                self._schema = None if schema in ("", "$user", "default") else schema
+                self._steps.append(Definition(_subject(sql), sql, required=True))
+            case ["transaction_timeout" | "default_with_oids" | "client_min_messages", *_]:
+                pass
+            case _:
+                self._steps.append(Definition(_subject(sql), sql))
+
+    def _call(self, sql: str) -> None:
+        call = _CALL.match(sql)
+        function, arguments = (call[1].lower(), sql[call.end() :]) if call else ("", "")
+        if function == "setval" and (found := _SETVAL.fullmatch(arguments)):
+            name = read_name(list(scan(found[1].replace("''", "'"))), self._schema)[0]
+            self._positions[qualified(name)] = int(found[2]), str(found[3]).lower() != "false"
+        elif function in ("setval", "set_config"):
+            self._steps.append(Definition(_subject(sql), sql))
+        elif function in ("lo_create", "lo_open", "lowrite", "lo_close"):
+            if function == "lo_create":
+                self._large_objects += map(int, re.findall(r"\d+", arguments))
+            self._write(None, sql)
+        elif function != "lo_unlink":  # from --clean
+            self._omit(sql, "an import does not run such statements; exdbsql shell -f does")
+
+    def _write(self, name: Name | None, sql: str) -> None:
+        last = self._steps[-1] if self._steps else None
+        if not isinstance(last, Writes) or last.name != name:
+            records = self._writes = Records(self._spool)
+            self._steps.append(Writes(name, lambda: (Definition(*record) for record in records)))
+        self._writes.append(self._place, sql)
+
+    def _copy(self, sql: str) -> None:
+        name, rest = read_name(list(scan(sql))[1:], self._schema)
+        listed = list(takewhile(lambda token: not token.is_word("from", "to"), rest))
+        if not _is_from_stdin(rest[len(listed) :]):
+            raise DataError(f"{self._place}: an import runs only COPY ... FROM stdin without options")
+        records, file, first, count = Records(self._spool), self._lines.name, self._lines.number, 0
+        with progress_bar(f"reading {qualified(name)}") as report:
+            for chunk in encode_lines(self._lines.copy_rows()):
+                records.append(*chunk)
+                count += chunk.rows
+                report(count, None)
+        columns = [token.value for token in listed[1::2]]
+        self._steps.append(
+            Table(
+                name, "", columns, lambda _: map(Chunk._make, records), lambda row: f"{file}, line {first + row}", count
+            )
+        )
+
+    def _omit(self, sql: str, reason: str) -> None:
+        self._omissions.append(Omission(_subject(sql), reason))
+
+
+def _is_from_stdin(tokens: Sequence[Token]) -> bool:
+    return len(tokens) == 2 and tokens[0].is_word("from") and tokens[1].is_word("stdin")
+
+
+def _subject(sql: str) -> str:
+    """Returns the start of a statement. It ends before the first string, which can be a password."""
+    whole = " ".join(sql.split())
+    start = whole.partition("'")[0][:_SUBJECT_LENGTH]
+    return whole if start == whole else f"{start.rstrip()} ..."

@@ -1,0 +1,96 @@
+"""Obtains the script of a PostgreSQL database from a file, from pg_restore or from pg_dump."""
+
+import io
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from tempfile import TemporaryFile
+from urllib.parse import unquote
+
+from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.shell.importing.postgresql.script import read_script
+from exdbsql.shell.importing.steps import Options, Plan
+
+
+@contextmanager
+def open_source(path: Path, options: Options) -> Iterator[Plan]:
+    """Opens a dump in any format of pg_dump."""
+    restore = ["pg_restore", "--no-tablespaces", "--file=-", str(path.absolute())]
+    with TemporaryFile() as spool:
+        with _output(restore, {}) if _is_archive(path) else path.open(encoding="utf-8") as lines:
+            plan = read_script(lines, str(path), spool, options.encoding)
+        yield plan
+
+
+@contextmanager
+def open_server(url: str, options: Options) -> Iterator[Plan]:
+    """Dumps a running database. The dump is complete before the target changes."""
+    address, password = split_password(url)
+    dump = ["pg_dump", "--no-tablespaces", f"--dbname={address}", *([] if options.encoding else ["--encoding=UTF8"])]
+    with TemporaryFile() as spool:
+        with _output(dump, {"PGPASSWORD": password} if password else {}) as lines:
+            plan = read_script(lines, "the output of pg_dump", spool, options.encoding)
+        yield plan
+
+
+def split_password(url: str) -> tuple[str, str]:
+    """Separates the password from a URL, because other users can read a command line."""
+    password = ""
+    if login := re.match(r"(\w+://[^:/@?]*):(?!\d+\?\w+=)([^/]*)(@.*)", url, re.DOTALL):
+        url, password = login[1] + login[3], login[2]
+    address, _, query = url.partition("?")
+    if re.match(r"\w+://[^/@]*:[^/@]*/.*@", address):
+        raise InterfaceError(
+            "the source URL is ambiguous", hint="In a password or a name, write / as %2F and @ as %40."
+        )
+    kept = []
+    for parameter in filter(None, query.split("&")):
+        key, _, value = parameter.partition("=")
+        if unquote(key) == "sslpassword":
+            raise InterfaceError("sslpassword is not accepted in the source URL", hint="Put it in a service file.")
+        if unquote(key) == "password":
+            password = value
+        else:
+            kept.append(parameter)
+    return address + ("?" + "&".join(kept) if kept else ""), unquote(password, errors="surrogateescape")
+
+
+def _is_archive(path: Path) -> bool:
+    if path.is_dir():
+        return True
+    with path.open("rb") as file:
+        return file.read(8).startswith((b"PGDMP", b"toc.dat\0"))
+
+
+@contextmanager
+def _output(command: list[str], environment: Mapping[str, str]) -> Iterator[Iterable[str]]:
+    """Yields the lines of a program's output. At their end, a failure of the program raises its message."""
+    if shutil.which(command[0]) is None:
+        raise OperationalError(f"{command[0]} is not in PATH", hint="Install the PostgreSQL client programs.")
+    with (
+        TemporaryFile() as errors,
+        subprocess.Popen(command, stdout=subprocess.PIPE, stderr=errors, env={**os.environ, **environment}) as process,
+    ):
+        assert process.stdout is not None
+        text = io.TextIOWrapper(process.stdout, "utf-8", "surrogateescape", newline="\n")
+
+        def lines() -> Iterator[str]:
+            yield from text
+            if process.wait():
+                errors.seek(0)
+                raise _failure(command[0], process.returncode, errors.read().decode(errors="replace").strip())
+
+        try:
+            yield lines()
+        finally:
+            process.kill()
+
+
+def _failure(program: str, code: int, message: str) -> OperationalError:
+    is_old = "version mismatch" in message or "unsupported version" in message
+    hint = f"Put a {program} in PATH that is at least as new as the source." if is_old else None
+    return OperationalError(f"{program} failed with exit code {code}", detail=message, hint=hint)

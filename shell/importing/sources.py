@@ -1,0 +1,124 @@
+"""Detects the format of a source by its content, and opens it."""
+
+import gzip
+import os
+import re
+import shutil
+import sys
+import zlib
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, nullcontext
+from dataclasses import fields, replace
+from importlib import import_module
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Final
+
+from exdbsql.schema.base.encodings import BYTE_ORDER_MARK, marked_encoding
+from exdbsql.schema.errors import DataError, Error, InterfaceError
+from exdbsql.shell.importing.steps import Options, Plan
+
+_HEAD_BYTES: Final = 64 * 1024
+_DATABASE_OPTIONS: Final = {
+    "sqlite": ("keep_case", "types", "encoding"),
+    "mysql": ("keep_case", "types", "encoding"),
+    "postgresql": ("keep_case", "encoding"),
+}
+_TEXT_OPTIONS: Final = ("delimiter", "header", "null", "decimal")
+_FOREIGN_OPTIONS: Final = {"jsonl": _TEXT_OPTIONS, "parquet": (*_TEXT_OPTIONS, "encoding", "date_order")}
+_SCRIPT: Final = re.compile(
+    r"(?:\s|--[^\n]*|/\*(?!M?!).*?\*/)*+(?:/\*M?!|\\\w|PRAGMA \w+ ?=|(?:BEGIN|START)(?: TRANSACTION)?;|SET \S+ ?="
+    r"|SET NAMES |INSERT INTO |(?:CREATE|DROP) (?:TABLE|DATABASE|SCHEMA|EXTENSION|TYPE|SEQUENCE) )",
+    re.IGNORECASE | re.DOTALL,
+)
+# The first match decides. Headers come first, because the other signs can also occur in data.
+_DIALECTS: Final = (
+    ("sqlite", r"\A(?:/\*.*\*/\s*)?(?:PRAGMA |BEGIN TRANSACTION;)"),
+    ("postgresql", r"\A--\s+-- PostgreSQL database"),
+    ("mysql", r"^-- (?:MySQL|MariaDB|phpMyAdmin)|^/\*M?!\d|\) ?ENGINE ?=|\bAUTO_INCREMENT\b"),
+    ("postgresql", r"^SET (?:client_encoding|standard_conforming_strings)|^COPY .* FROM stdin|^\\c"),
+    ("sqlite", r"\bAUTOINCREMENT\b|^CREATE TABLE \["),
+)
+
+
+@contextmanager
+def open_plan(source: str, options: Options) -> Iterator[Plan]:
+    """Opens a path, a PostgreSQL URL, or standard input for ``-``."""
+    if re.match(r"\w[\w+]*://", source):
+        if not source.startswith(("postgresql://", "postgres://")) or options.format not in (None, "postgresql"):
+            raise InterfaceError("only PostgreSQL can be read through a URL", hint="Give a dump or a database file.")
+        from exdbsql.shell.importing.postgresql.source import open_server
+
+        _check_options("postgresql", options)
+        with open_server(source, options) as plan:
+            yield plan
+        return
+    with _plain_file(source) as path:
+        found = options.format or detect_format(path)
+        _check_options(found, options)
+        package = found if found in _DATABASE_OPTIONS else "files"
+        with import_module(f"exdbsql.shell.importing.{package}.source").open_source(path, options) as plan:
+            yield plan
+
+
+def detect_format(path: Path) -> str:
+    """Returns the name of a format, or "files" for a folder or a text file with data."""
+    if path.is_dir():
+        return "postgresql" if (path / "toc.dat").is_file() else "files"
+    head = _head(path)
+    for found, magic in (("sqlite", b"SQLite format 3\0"), ("postgresql", (b"PGDMP\1", b"toc.dat\0"))):
+        if head.startswith(magic):
+            return found
+    if head.startswith(b"PAR1\x15"):
+        return "parquet"
+    text = head.decode(marked_encoding(head) or "utf-8", "replace").removeprefix(BYTE_ORDER_MARK)
+    if not _SCRIPT.match(text) and path.suffix.lower() != ".sql":
+        return "jsonl" if text.startswith('{"') else "files"
+    for dialect, sign in _DIALECTS:
+        if re.search(sign, text, re.MULTILINE):
+            return dialect
+    raise DataError(f"cannot tell the SQL dialect of {path}", hint="Set --format to sqlite, mysql or postgresql.")
+
+
+def _check_options(found: str, options: Options) -> None:
+    given, defaults = replace(options, format=None, append=False), Options()
+    names = [field.name for field in fields(Options)]
+    allowed = set(_DATABASE_OPTIONS.get(found, names)) - set(_FOREIGN_OPTIONS.get(found, ()))
+    for name in names:
+        if name not in allowed and getattr(given, name) != getattr(defaults, name):
+            flag = "type" if name == "types" else name.replace("_", "-")
+            raise InterfaceError(f"--{flag} does not apply to a {found} source")
+
+
+def _head(path: Path) -> bytes:
+    with path.open("rb") as file:
+        return file.read(_HEAD_BYTES)
+
+
+@contextmanager
+def _plain_file(source: str) -> Iterator[Path]:
+    """Copies a pipe or a gzip file to a temporary file, because sources read their input more than once."""
+    with ExitStack() as stack:
+        path = given = Path(os.path.expanduser(source))
+        if source == "-" or not (path.is_file() or path.is_dir()):
+            path = Path(stack.enter_context(TemporaryDirectory()), "stdin" if source == "-" else given.name)
+            with nullcontext(sys.stdin.buffer) if source == "-" else given.open("rb") as pipe, path.open("wb") as copy:
+                shutil.copyfileobj(pipe, copy)
+        if path.is_file() and _head(path).startswith(b"\x1f\x8b"):
+            path = _decompress(path, Path(stack.enter_context(TemporaryDirectory())), source)
+        try:
+            yield path
+        except Error as error:
+            if path != given:
+                error.message = error.message.replace(str(path), "standard input" if source == "-" else source)
+            raise
+
+
+def _decompress(path: Path, folder: Path, source: str) -> Path:
+    plain = folder / (path.stem if path.suffix.lower() == ".gz" else path.name)
+    try:
+        with gzip.open(path) as packed, plain.open("wb") as copy:
+            shutil.copyfileobj(packed, copy)
+    except (EOFError, zlib.error, gzip.BadGzipFile) as error:
+        raise DataError(f"cannot decompress {source}: {error}") from None
+    return plain

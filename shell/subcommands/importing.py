@@ -1,0 +1,187 @@
+"""``exdbsql import``."""
+
+import os
+import re
+import signal
+import sys
+from contextlib import closing
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from exdbsql.shell.subcommands.backup import locate
+from exdbsql.shell.subcommands.exits import or_exit
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from exdbsql.shell.importing.loading.loader import IfExists, Report
+    from exdbsql.shell.importing.steps import Omission, Options
+
+
+def _parse_types(_context: click.Context, _option: click.Parameter, values: tuple[str, ...]) -> dict[str, str]:
+    types = {column: kind for column, _, kind in (value.rpartition("=") for value in values)}
+    if not all(types) or not all(types.values()):
+        raise click.BadParameter("the form is COLUMN=TYPE or TABLE.COLUMN=TYPE")
+    return types
+
+
+def _parse_delimiter(_context: click.Context, _option: click.Parameter, value: str | None) -> str | None:
+    if value in ("\\t", "tab"):
+        return "\t"
+    if value is not None and (len(value) != 1 or value in '"\r\n'):
+        raise click.BadParameter("give one character other than a quote or a line break, or the word tab")
+    return value
+
+
+def _parse_encoding(_context: click.Context, _option: click.Parameter, value: str | None) -> str | None:
+    from exdbsql.schema.base.encodings import python_encoding
+
+    if value is None:
+        return None
+    if (encoding := python_encoding(value)) is None:
+        raise click.BadParameter(f'"{value}" is not a known encoding')
+    return encoding
+
+
+@click.command("import")
+@click.argument("source")
+@click.argument("target", required=False)
+@click.option("--dry-run", is_flag=True, help="Print the DDL, and leave TARGET alone.")
+@click.option("--replace", is_flag=True, help="Replace existing tables, or with --data-only their rows.")
+@click.option("--data-only", is_flag=True, help="Load into existing, empty tables.")
+@click.option("--append", is_flag=True, help="Add the rows to existing tables.")
+@click.option("--strict", is_flag=True, help="Import nothing if there is any omission or note.")
+@click.option(
+    "--format",
+    type=click.Choice(["sqlite", "mysql", "postgresql", "csv", "jsonl", "parquet"]),
+    help="The format of SOURCE.  [default: detected]",
+)
+@click.option("--keep-case", is_flag=True, help="Do not fold names to lower case.")
+@click.option(
+    "--type",
+    "types",
+    multiple=True,
+    metavar="[TABLE.]COLUMN=TYPE",
+    callback=_parse_types,
+    help="The SQL type of a column; repeatable.",
+)
+@click.option("--table", metavar="NAME", help="The table for a data file.  [default: the file's name]")
+@click.option("--encoding", metavar="NAME", callback=_parse_encoding, help="The encoding of the text.")
+@click.option("--delimiter", metavar="CHAR", callback=_parse_delimiter, help="The field separator of CSV.")
+@click.option("--header/--no-header", default=None, help="Whether the first CSV line has the column names.")
+@click.option("--null", metavar="TEXT", help="The CSV field that means NULL.")
+@click.option("--decimal", type=click.Choice([".", ","]), help="The decimal separator.")
+@click.option("--date-order", type=click.Choice(["dmy", "mdy", "ymd"]), help="How to read a date such as 04/03/24.")
+def import_(
+    source: str,
+    target: str | None,
+    dry_run: bool,
+    replace: bool,
+    data_only: bool,
+    append: bool,
+    strict: bool,
+    **reading: Any,
+) -> None:
+    """Import another database or data files into TARGET, in one transaction.
+
+    SOURCE is a SQLite file, a dump of SQLite, MySQL or PostgreSQL, a postgresql:// URL, a CSV, JSON Lines or Parquet
+    file, a folder of such data files, or - for standard input. TARGET is a folder, host:port or a URL.
+
+    Exit codes: 0 imported, 1 failed, 2 wrong usage or no connection to TARGET, 130 interrupted.
+    """
+    from exdbsql.shell.importing.steps import Options
+
+    if replace and append:
+        raise click.UsageError("--replace and --append cannot be combined")
+    if dry_run and (data_only or append):
+        raise click.UsageError("--dry-run prints the DDL, and --data-only and --append run none")
+    if not source or not (target or dry_run):
+        raise click.UsageError("give a SOURCE, and a TARGET such as ./data or --dry-run")
+    options = Options(append=data_only or append, **reading)
+    if_exists: IfExists = "replace" if replace else "append" if append else "refuse"
+    handler = signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that temporary files are removed
+    try:
+        if target and not dry_run:
+            place = or_exit(lambda: _place(target), code=2)
+            or_exit(lambda: _import(source, options, place, if_exists, only_data=data_only or append, strict=strict))
+        else:
+            or_exit(lambda: _print_ddl(source, options, strict=strict))
+    except KeyboardInterrupt as interrupt:
+        click.echo(f"exdbsql: interrupted; {str(interrupt) or 'nothing was imported'}", err=True)
+        sys.exit(130)
+    finally:
+        signal.signal(signal.SIGTERM, handler)
+
+
+def _place(target: str) -> str:
+    """Returns the argument for `connect`. Unlike in the shell, a bare word is a folder."""
+    from exdbsql.common.address import is_remote_target
+
+    if is_remote_target(target) or re.fullmatch(r"[^/]+:\d+", target):
+        return locate(target)
+    if "://" in target:
+        raise click.UsageError("the URL of TARGET must begin with exdb:// or postgresql://")
+    return os.path.abspath(os.path.expanduser(target))
+
+
+def _import(
+    source: str, options: "Options", place: str, if_exists: "IfExists", *, only_data: bool, strict: bool
+) -> None:
+    import exdbsql
+    from exdbsql.shell.importing.loading.loader import load
+    from exdbsql.shell.importing.sources import open_plan
+
+    outcome = ""
+    try:
+        with open_plan(source, options) as plan, closing(or_exit(lambda: exdbsql.connect(place), code=2)) as connection:
+            report = load(connection, plan, if_exists=if_exists, only_data=only_data)
+            if strict:
+                _refuse_omissions(report.omissions)
+            outcome = "the commit had begun, so the target has either all of the import or none of it"
+            connection.session.execute("COMMIT")
+            outcome = "the import is complete"
+            _print_report(report)
+    except KeyboardInterrupt:
+        raise KeyboardInterrupt(outcome) from None
+
+
+def _print_ddl(source: str, options: "Options", *, strict: bool) -> None:
+    from exdbsql.shell.importing.loading.loader import definitions
+    from exdbsql.shell.importing.sources import open_plan
+
+    with open_plan(source, options) as plan:
+        for definition in definitions(plan):
+            click.echo(f"{definition.sql};", color=True)  # otherwise click removes escape sequences from literals
+        for line in _omission_lines(plan.omissions):
+            click.echo(f"-- {line}")
+        if strict:
+            _refuse_omissions(plan.omissions)
+
+
+def _refuse_omissions(omissions: "Sequence[Omission]") -> None:
+    from exdbsql.schema.errors import NotSupportedError
+
+    if omissions:
+        raise NotSupportedError("\n".join(["nothing was imported, because of --strict", *_omission_lines(omissions)]))
+
+
+def _print_report(report: "Report") -> None:
+    from exdbsql.shell.importing.translation.names import qualified
+    from exdbsql.shell.render.tables import visible
+
+    total, tables = sum(report.rows.values()), len(report.rows)
+    for name, count in report.rows.items():
+        click.echo(f"{count:>{len(f'{total:,}')},}  {visible(qualified(name))}")
+    amount = f"{total:,} row{'s' * (total != 1)} into {tables} table{'s' * (tables != 1)}"
+    click.echo(f"Imported {amount}. The row counts match the source.")
+    for line in _omission_lines(report.omissions):
+        click.echo(line)
+
+
+def _omission_lines(omissions: "Sequence[Omission]") -> list[str]:
+    """Line breaks are escaped, so that a name cannot end a SQL comment."""
+    from exdbsql.shell.render.tables import visible
+
+    lines = [visible(f"  {item.subject}: {item.reason}".replace("\n", "\\n")) for item in omissions]
+    return ["Omissions and notes:", *lines] if lines else []
