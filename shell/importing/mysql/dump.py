@@ -1,0 +1,197 @@
+"""Collects the objects and rows that the statements of a dump create."""
+
+import re
+from dataclasses import dataclass
+from textwrap import shorten
+from typing import IO, Final, NamedTuple, TypeAlias
+
+from exdbsql.shell.importing.mysql.clauses import TOKEN, Clauses
+from exdbsql.shell.importing.mysql.constants import decode
+from exdbsql.shell.importing.mysql.definitions import Key, SourceTable
+from exdbsql.shell.importing.mysql.rows import Reading, Rows
+from exdbsql.shell.importing.mysql.script import DumpError, Script
+from exdbsql.shell.importing.mysql.variables import Variables
+from exdbsql.shell.importing.steps import Omission
+
+SourceName: TypeAlias = tuple[str, str]  # the database and the object
+
+_PROGRAMS: Final = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "PACKAGE")
+_INDEXES: Final = ("UNIQUE INDEX", "FULLTEXT INDEX", "SPATIAL INDEX", "INDEX")
+_OBJECTS: Final = ("TABLE", "VIEW", "SEQUENCE", "DATABASE", "SCHEMA", *_INDEXES, *_PROGRAMS)
+_WITHOUT_EFFECT: Final = ("LOCK", "UNLOCK", "START TRANSACTION", "BEGIN", "COMMIT", "FLUSH", "ALTER DATABASE", "DROP")
+_SYSTEM_DATABASES: Final = frozenset({"mysql", "sys", "performance_schema", "information_schema"})
+
+
+class SourceView(NamedTuple):
+    """A view. The query includes its CHECK OPTION."""
+
+    columns: list[str]
+    query: str
+    invoker: bool
+
+
+@dataclass
+class SourceSequence:
+    """A sequence of MariaDB."""
+
+    options: str  # in the target's dialect
+    position: tuple[int, bool] | None = None  # the arguments of setval
+
+
+class Dump:
+    """The contents of a dump."""
+
+    def __init__(self, file_name: str, script: Script, spool: IO[bytes], encoding: str | None) -> None:
+        self.file_name = file_name
+        self.tables: dict[SourceName, SourceTable] = {}
+        self.rows: dict[SourceName, Rows] = {}
+        self.views: dict[SourceName, SourceView] = {}
+        self.sequences: dict[SourceName, SourceSequence] = {}
+        self.omissions: list[Omission] = []
+        self.lacks_zone = False
+        self._script, self._spool, self._encoding = script, spool, encoding
+        self._variables = Variables()
+        self._database = ""
+        # The last statement if it was an INSERT. Most statements repeat it with other rows.
+        self._insert: tuple[bytes, Rows, Reading] | None = None
+
+    def read(self) -> None:
+        """Reads all statements. Raises `DumpError`."""
+        for statement in self._script.statements():
+            if not self._insert or statement != self._insert[0]:
+                self._end_insert()
+                self._run(statement)
+            if self._insert:
+                self._insert[1].add(self._script, self._insert[2])
+        self._end_insert()
+        if self._variables.unrestored:
+            raise DumpError("the dump is incomplete: its closing SET statements are missing")
+        self._drop_system_databases()
+
+    def _run(self, statement: bytes) -> None:
+        text = self._decode(statement)
+        clauses = Clauses(text)
+        if clauses.accept("INSERT", "REPLACE"):
+            self._start_insert(statement, clauses)
+        elif clauses.accept("SET"):
+            self._variables.assign(clauses)
+        elif clauses.accept("USE"):
+            self._database = clauses.value()
+        elif clauses.accept("UPDATE", "DELETE", "LOAD", "ROLLBACK"):
+            raise DumpError(f"{text.split()[0]} cannot be imported; run the script in MySQL and dump the result")
+        elif not (self._define(clauses) or Clauses(text).accept(*_WITHOUT_EFFECT)):
+            self.omissions.append(Omission(f"line {self._script.line}", f"not run: {shorten(text, 40)}"))
+
+    def _decode(self, statement: bytes) -> str:
+        # Definitions are in UTF-8 even if the rows are not, and the default of a binary column is in no encoding.
+        text = decode(statement, self._variables.encoding, "surrogateescape")
+        if self._encoding and re.search("[\udc80-\udcff]", text):
+            text = decode(statement, self._encoding, "surrogateescape")
+        return TOKEN.sub(self._standard_token, text)
+
+    def _standard_token(self, match: re.Match[str]) -> str:
+        token = match[0]
+        if re.search("[\udc80-\udcff]", token) and not match.string[: match.start()].endswith("DEFAULT "):
+            raise DumpError(f"the statement is not valid {self._variables.encoding}; set --encoding")
+        if token.startswith('"') and self._variables.has_mode("ANSI"):
+            return "`" + token[1:-1].replace('""', '"').replace("`", "``") + "`"
+        return token
+
+    def _define(self, clauses: Clauses) -> bool:
+        if clauses.accept("CREATE"):
+            return self._create(clauses)
+        if clauses.accept("ALTER TABLE"):
+            self._table(clauses.path(self._database)).alter(clauses)
+        elif clauses.accept("DROP TABLE", "DROP VIEW"):
+            clauses.accept("IF EXISTS")
+            for item in clauses.split():
+                self._drop(item.path(self._database))
+        elif clauses.accept("DO SETVAL", "SELECT SETVAL"):
+            return self._set_position(Clauses(clauses.group()))
+        else:
+            return False
+        return True
+
+    def _create(self, clauses: Clauses) -> bool:
+        modifiers = []
+        while not (kind := clauses.accept(*_OBJECTS)):
+            if not clauses:
+                return False
+            modifiers.append(clauses.take().upper())
+        clauses.accept("IF NOT EXISTS")
+        name = clauses.path(self._database)
+        if kind == "TABLE":
+            if name in self.rows:
+                raise DumpError(f'table "{name[1]}" is created after its rows')
+            self._drop(name)
+            self._table(name).create(clauses)
+        elif kind == "VIEW":
+            self._drop(name)  # A placeholder precedes each view.
+            columns = clauses.values()
+            clauses.accept("AS")
+            self.views[name] = SourceView(columns, clauses.rest(), "INVOKER" in modifiers)
+        elif kind == "SEQUENCE":
+            self.sequences[name] = SourceSequence(_sequence_options(clauses))
+        elif kind in _INDEXES:
+            clauses.rest("ON")
+            clauses.take()
+            table = self._table(clauses.path(self._database))
+            table.keys.append(Key(kind.split()[0], name[1], clauses.group(), clauses.rest()))
+        elif kind in _PROGRAMS and name[0] not in _SYSTEM_DATABASES:
+            self.omissions.append(Omission(f'{kind.lower()} "{name[1]}"', "stored programs are not translated"))
+        return True
+
+    def _set_position(self, arguments: Clauses) -> bool:
+        sequence = self.sequences.get(arguments.path(self._database))
+        if sequence and arguments.accept(","):
+            sequence.position = arguments.integer(), not arguments.accept(", 0")
+        return sequence is not None
+
+    def _start_insert(self, statement: bytes, clauses: Clauses) -> None:
+        while clauses.accept("IGNORE", "DELAYED", "LOW_PRIORITY", "INTO"):
+            pass
+        name = clauses.path(self._database)
+        table = self._table(name)
+        names = clauses.values() or [column.name for column in table.columns.values()]
+        if not clauses.accept("VALUES", "VALUE"):
+            raise DumpError("an INSERT may have only rows of constants")
+        if self._variables.has_mode("NO_BACKSLASH_ESCAPES"):
+            raise DumpError("the SQL mode NO_BACKSLASH_ESCAPES is not supported")
+        for column in names:
+            if table.columns and column.lower() not in table.columns:
+                raise DumpError(f'table "{table.name}" has no column "{column}"')
+        if name not in self.rows:
+            self.rows[name] = Rows(self.file_name, self._spool, table, names, len(names) or self._script.row_width())
+        elif self.rows[name].names != names:
+            raise DumpError(f'the INSERT statements of table "{table.name}" name different columns')
+        self.lacks_zone |= not self._variables.zone
+        reading = Reading(self._encoding or self._variables.encoding, self._variables.zone or "+00:00")
+        self._insert = statement, self.rows[name], reading
+
+    def _end_insert(self) -> None:
+        if self._insert:
+            self._insert[1].flush()
+        self._insert = None
+
+    def _table(self, name: SourceName) -> SourceTable:
+        return self.tables.setdefault(name, SourceTable(*name))
+
+    def _drop(self, name: SourceName) -> None:
+        for objects in (self.tables, self.rows, self.views):
+            objects.pop(name, None)
+
+    def _drop_system_databases(self) -> None:
+        for name in [*self.tables, *self.views]:
+            if name[0] in _SYSTEM_DATABASES:
+                self._drop(name)
+                self.omissions.append(Omission(f'database "{name[0]}"', "it belongs to the MySQL server"))
+
+
+def _sequence_options(clauses: Clauses) -> str:
+    options = ""
+    while clauses:
+        if option := clauses.accept("START WITH", "MINVALUE", "MAXVALUE", "INCREMENT BY"):
+            options += f" {option} {clauses.integer()}"
+        elif clauses.take().upper() == "CYCLE":
+            options += " CYCLE"
+    return options

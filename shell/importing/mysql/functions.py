@@ -1,0 +1,244 @@
+"""The functions and operators whose results differ between MySQL and the target. `RULES` has a rule for each."""
+
+import re
+from collections.abc import Callable
+from functools import reduce
+from typing import Final
+
+from sqlglot import exp
+
+from exdbsql.shell.importing.mysql.operands import (
+    as_moment,
+    as_number,
+    as_text,
+    build,
+    decimal,
+    enclosed,
+    has_type,
+    is_float,
+    is_integer,
+    is_text,
+    scale,
+    typed,
+)
+from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError
+
+_DOUBLE: Final = "double precision"
+_DIVISION_PLACES: Final = 4  # div_precision_increment
+_DATE_UNITS: Final = ("DAY", "WEEK", "MONTH", "YEAR")
+_FORMATS: Final = {
+    "%Y": "YYYY",
+    "%y": "YY",
+    "%m": "MM",
+    "%c": "FMMM",
+    "%d": "DD",
+    "%e": "FMDD",
+    "%H": "HH24",
+    "%h": "HH12",
+    "%i": "MI",
+    "%s": "SS",
+    "%S": "SS",
+    "%f": "US",
+    "%T": "HH24:MI:SS",
+    "%p": "AM",
+    "%M": "FMMonth",
+    "%b": "Mon",
+    "%W": "FMDay",
+    "%a": "Dy",
+}
+# By function: the translation, its type, and the conversion of each argument.
+TEMPLATES: Final[dict[str, tuple[str, str, list[Callable[[Node], Node]]]]] = {
+    **{
+        unit: (f"CAST(EXTRACT({unit} FROM a) AS int)", "int", [as_moment])
+        for unit in ("year", "quarter", "month", "hour", "minute")
+    },
+    **dict.fromkeys(["day", "dayofmonth"], ("CAST(EXTRACT(day FROM a) AS int)", "int", [as_moment])),
+    **dict.fromkeys(["length", "octet_length"], ("octet_length(a)", "int", [as_text])),
+    **dict.fromkeys(["lower", "lcase"], ("lower(a)", "text", [as_text])),
+    **dict.fromkeys(["upper", "ucase"], ("upper(a)", "text", [as_text])),
+    **{name: (f"{name}(a)", "text", [as_text]) for name in ("ltrim", "rtrim", "reverse", "md5")},
+    **{
+        name: (f"{name}(a, CAST(greatest(b, 0 * b) AS int))", "text", [as_text, as_number])
+        for name in ("left", "right", "repeat")
+    },
+    "char_length": ("length(a)", "int", [as_text]),
+    "replace": ("replace(a, b, c)", "text", [as_text] * 3),
+    "date": ("CAST(a AS date)", "date", [as_moment]),
+    "dayofweek": ("CAST(EXTRACT(dow FROM a) AS int) + 1", "int", [as_moment]),
+    "to_days": ("CAST(a AS date) - CAST('0001-01-01' AS date) + 366", "int", [as_moment]),
+    "datediff": ("CAST(a AS date) - CAST(b AS date)", "int", [as_moment] * 2),
+    "curdate": ("CURRENT_DATE", "date", []),
+    "unix_timestamp": ("CAST(floor(EXTRACT(epoch FROM now())) AS bigint)", "bigint", []),
+    "uuid": ("gen_random_uuid()", "uuid", []),
+}
+# sqlglot must leave these calls as they are written.
+CALLS: Final = frozenset({*TEMPLATES, "now", "date_format", "concat", "concat_ws"})
+
+
+def _call(node: Node) -> Node:
+    name, arguments = node.name.lower(), node.expressions
+    if name in TEMPLATES and len(arguments) == len(TEMPLATES[name][2]):
+        template, type_name, conversions = TEMPLATES[name]
+        return build(
+            template, type_name, *(convert(each) for convert, each in zip(conversions, arguments, strict=True))
+        )
+    match name, arguments:
+        case "now", _:
+            return _now(node)
+        case "concat", [_, *_]:
+            parts = [enclosed(as_text(each)) for each in arguments]
+            return typed(enclosed(reduce(lambda left, right: exp.DPipe(this=left, expression=right), parts)), "text")
+        case "concat_ws", _:
+            return typed(exp.Anonymous(this=name, expressions=[as_text(each) for each in arguments]), "text")
+        case "date_format", [moment, pattern] if pattern.is_string:
+            picture = exp.Literal.string(re.sub(r"%.?|[^%]+", _format_part, pattern.name))
+            return typed(exp.Anonymous(this="to_char", expressions=[as_moment(moment), picture]), "text")
+    raise UntranslatableError(f"the function {name} is not translated")
+
+
+def _format_part(match: re.Match[str]) -> str:
+    if not match[0].startswith("%"):
+        return '"' + re.sub(r'["\\]', r"\\\g<0>", match[0]) + '"'
+    if match[0] not in _FORMATS:
+        raise UntranslatableError(f"the date format {match[0]} is not translated")
+    return _FORMATS[match[0]]
+
+
+def _now(node: Node) -> Node:
+    """MySQL truncates the clock, while a column of the target would round it into the future."""
+    return build("now()" if node.find(exp.Literal) else "date_trunc('second', now())", "timestamptz")
+
+
+def _literal(node: Node) -> Node:
+    if node.is_string or node.name.isdecimal():
+        return node
+    if "e" in node.name.lower():
+        return build(f"CAST(a AS {_DOUBLE})", _DOUBLE, node)
+    return typed(node, decimal(len(node.name.partition(".")[2])))
+
+
+def _arithmetic(node: Node) -> Node:
+    operator = {"add": "+", "sub": "-", "mul": "*", "mod": "%"}[node.key]
+    if isinstance(node.expression, exp.Interval):
+        return _shift(as_moment(node.this), operator, node.expression)
+    left, right = as_number(node.this), as_number(node.expression)
+    tail = "% NULLIF(b, 0)" if operator == "%" else f"{operator} b"
+    if is_float(left) or is_float(right):
+        return build(f"a {tail}", _DOUBLE, left, right)
+    if is_integer(left) and is_integer(right):
+        return build(f"CAST(a AS bigint) {tail}", "bigint", left, right)
+    places = scale(left), scale(right)
+    return build(f"a {tail}", decimal(sum(places) if operator == "*" else max(places)), left, right)
+
+
+def _shift(moment: Node, operator: str, interval: Node) -> Node:
+    unit = interval.text("unit").upper()
+    if unit not in {*_DATE_UNITS, "HOUR", "MINUTE", "SECOND"}:
+        raise UntranslatableError(f"the interval unit {unit} is not translated")
+    if not (is_integer(interval.this) or re.fullmatch(r"-?\d+", interval.name)):
+        raise UntranslatableError("an interval is not a whole number")
+    type_name = "date" if unit in _DATE_UNITS and has_type(moment, exp.DataType.Type.DATE) else "timestamp"
+    template = f"CAST(a {operator} b * INTERVAL '1 {unit}' AS {type_name})"
+    return build(template, type_name, moment, as_number(interval.this))
+
+
+def _divide(node: Node) -> Node:
+    left, right = as_number(node.this), as_number(node.expression)
+    if node.key == "intdiv":
+        return build("CAST(trunc(CAST(a AS numeric) / NULLIF(b, 0)) AS bigint)", "bigint", left, right)
+    if is_float(left) or is_float(right):
+        return build("a / NULLIF(b, 0)", _DOUBLE, left, right)
+    return _quotient(build("CAST(a AS numeric) / NULLIF(b, 0)", decimal(scale(left) + _DIVISION_PLACES), left, right))
+
+
+def _quotient(node: Node) -> Node:
+    """Marks a number that has more digits than its type. MySQL calculates with them, and rounds the final result."""
+    node.meta["unrounded"] = True
+    return node
+
+
+def rounded(node: Node) -> Node:
+    """Rounds a final result that derives from a quotient."""
+    if has_type(node, exp.DataType.Type.DECIMAL) and any(each.meta.get("unrounded") for each in node.walk()):
+        return build(f"CAST(a AS {decimal(scale(node))})", decimal(scale(node)), node)
+    return node
+
+
+def _numeric(node: Node) -> Node:
+    """Translates a function of one number."""
+    if isinstance(node.this, exp.Distinct):
+        operand = as_number(node.this.expressions[0])
+        node.this.set("expressions", [operand])
+    else:
+        operand = as_number(node.this)
+        node.set("this", operand)
+    if is_float(operand):
+        return typed(node, _DOUBLE)
+    if node.key == "avg":
+        return _quotient(typed(node, decimal(scale(operand) + _DIVISION_PLACES)))
+    if node.key in {"floor", "ceil"}:
+        return operand if is_integer(operand) else typed(node, decimal(0))
+    return typed(node, "bigint" if is_integer(operand) else decimal(scale(operand)))
+
+
+def _round(node: Node) -> Node:
+    operand, digits = as_number(node.this), node.args.get("decimals") or exp.Literal.number(0)
+    if not digits.is_int:
+        raise UntranslatableError("round has a variable number of digits")
+    places = int(digits.to_py())
+    if is_float(operand):
+        return build(f"round(a * 1e{places}) / 1e{places}", _DOUBLE, operand)
+    if is_integer(operand) and places >= 0:
+        return operand
+    return typed(exp.Anonymous(this="round", expressions=[operand, digits]), decimal(max(places, 0)))
+
+
+def _substring(node: Node) -> Node:
+    bounds = [node.args[key] for key in ("start", "length") if node.args.get(key)]
+    if not all(each.is_int and each.to_py() > 0 for each in bounds):
+        raise UntranslatableError("substring is translated only with positive constants")
+    return typed(exp.Anonymous(this="substr", expressions=[as_text(node.this), *bounds]), "text")
+
+
+def _trim(node: Node) -> Node:
+    if node.expression and not (node.expression.is_string and len(node.expression.name) == 1):
+        raise UntranslatableError("trim is translated only for a single character")
+    node.set("this", as_text(node.this))
+    return typed(node, "text")
+
+
+def _cast(node: Node) -> Node:
+    name = node.to.this.name
+    if (is_text(node) or name == "CHARACTER_SET") and not node.to.expressions:
+        return as_text(node.this)
+    if name == "DATE":
+        return build("CAST(a AS date)", "date", as_moment(node.this))
+    if name in {"BIGINT", "DECIMAL", "DOUBLE"}:
+        node.set("this", as_number(node.this))
+        return node
+    raise UntranslatableError(f"the cast to {node.to.sql('mysql')} is not translated")
+
+
+def _group_concat(node: Node) -> Node:
+    holder = node.this if isinstance(node.this, exp.Order) else node
+    if isinstance(holder.this, exp.Distinct):
+        holder.this.set("expressions", [as_text(each) for each in holder.this.expressions])
+    else:
+        holder.set("this", as_text(holder.this))
+    return typed(node, "text")
+
+
+RULES: Final[dict[str, Callable[[Node], Node]]] = {
+    **dict.fromkeys(["add", "sub", "mul", "mod"], _arithmetic),
+    **dict.fromkeys(["div", "intdiv"], _divide),
+    **dict.fromkeys(["sum", "avg", "abs", "neg", "floor", "ceil"], _numeric),
+    "anonymous": _call,
+    "cast": _cast,
+    "currenttimestamp": _now,
+    "groupconcat": _group_concat,
+    "introducer": lambda node: node.expression,
+    "literal": _literal,
+    "round": _round,
+    "substring": _substring,
+    "trim": _trim,
+}

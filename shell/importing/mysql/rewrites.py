@@ -1,0 +1,248 @@
+"""Gives MySQL's expressions their meaning in the target. A construct without a rule is refused."""
+
+from collections.abc import Callable
+from typing import Final
+
+from sqlglot import exp
+
+from exdbsql.shell.importing.mysql.clauses import TOKEN
+from exdbsql.shell.importing.mysql.functions import CALLS, RULES, rounded
+from exdbsql.shell.importing.mysql.operands import (
+    EXACT_TEXT,
+    as_condition,
+    as_number,
+    as_text,
+    build,
+    decimal,
+    enclosed,
+    has_type,
+    is_boolean,
+    is_float,
+    is_text,
+    scale,
+    typed,
+)
+from exdbsql.shell.importing.steps import Name
+from exdbsql.shell.importing.translation.expressions import Node, Relation, Translator, UntranslatableError
+from exdbsql.shell.importing.translation.names import literal, qualified
+
+_TYPE: Final = exp.DataType.Type
+_CALL_PREFIX: Final = "mysql_call_"
+_UNCHANGED: Final = frozenset(
+    {
+        *("select", "from", "table", "tablealias", "identifier", "star", "with", "cte", "group", "order", "limit"),
+        *("offset", "distinct", "union", "intersect", "except", "null", "boolean", "var", "datatype", "datatypeparam"),
+        *("interval", "count", "exists", "windowspec", "rownumber", "rank", "denserank", "currentdate"),
+    }
+)
+_COMPARISONS: Final = ("eq", "neq", "gt", "gte", "lt", "lte", "nullsafeeq", "between", "in")
+_CONDITIONS: Final = {
+    **dict.fromkeys(["and", "or"], ("this", "expression")),
+    **dict.fromkeys(["not", "where", "having"], ("this",)),
+    "join": ("on",),
+}
+
+
+class MySQLTranslator(Translator):
+    """Translates MySQL's dialect."""
+
+    def __init__(self) -> None:
+        super().__init__("mysql", self._rewrite)
+        self.sequences: dict[tuple[str, str], Name] = {}
+
+    def parse(self, sql: str) -> Node:
+        """Parses, and hides `CALLS` from sqlglot, whose translation of them differs between its versions."""
+        hidden = TOKEN.sub(
+            lambda word: _CALL_PREFIX * (word[0].lower() in CALLS and sql.startswith("(", word.end())) + word[0], sql
+        )
+        tree = super().parse(hidden)
+        for call in tree.find_all(exp.Anonymous):
+            call.set("this", call.name.removeprefix(_CALL_PREFIX))
+        for select in tree.find_all(exp.Select):
+            _flatten_joins(select)
+        return tree
+
+    def value(self, sql: str, table: Relation, type_name: str = "") -> str:
+        """Translates an expression whose result is stored as `type_name`."""
+        tree = self.parse(sql).unnest()
+        if isinstance(tree, exp.Anonymous) and tree.name.lower() == "nextval" and tree.expressions:
+            database, name = tree.expressions[0].text("table"), tree.expressions[0].name
+            if sequence := self.sequences.get((database, name)) or self.sequences.get(("", name)):
+                return f"nextval({literal(qualified(sequence))})"
+        root = exp.Paren(this=tree)
+        root.meta["stored as"] = type_name
+        return self.expression(root, table)
+
+    def _rewrite(self, node: Node) -> Node:
+        if node.key in _UNCHANGED:
+            return node
+        rule = _RULES.get(node.key)
+        if rule is None:
+            raise UntranslatableError(
+                f"{node.sql_name() if isinstance(node, exp.Func) else node.key.upper()} is not translated"
+            )
+        exact = any(has_type(child, _TYPE.NAME) for child in node.iter_expressions())
+        result = rule(node)
+        return typed(result, EXACT_TEXT) if exact and is_text(result) else result
+
+
+def _flatten_joins(select: Node) -> None:
+    """Removes the parentheses that MySQL prints around the left side of each join."""
+    source = select.args.get("from_")
+    while source:
+        first = source.this
+        select.set("joins", [*(first.args.get("joins") or ()), *(select.args.get("joins") or ())])
+        first.set("joins", None)
+        if not isinstance(first, exp.Subquery) or first.alias or not isinstance(first.this, exp.Table | exp.Subquery):
+            return
+        source.set("this", first.this)
+
+
+def _convert(operands: list[Node], convert: Callable[[Node], Node]) -> list[Node]:
+    return [operand.replace(convert(operand)) for operand in operands]
+
+
+def _ignores_case(operands: list[Node]) -> bool:
+    values = [each for each in operands if not isinstance(each, exp.Null)]
+    return bool(values) and all(is_text(each) and not has_type(each, _TYPE.NAME) for each in values)
+
+
+def _folded(node: Node) -> Node:
+    if isinstance(node, exp.Subquery) and isinstance(node.this, exp.Select):
+        _convert([node.selects[0].unalias()], _folded)
+        return node
+    return build("upper(a)", "text", node)
+
+
+def _make_comparable(operands: list[Node]) -> None:
+    operands = _convert(operands, rounded)
+    if _ignores_case(operands):
+        _convert(operands, _folded)
+    elif not all(map(is_boolean, operands)):
+        _convert(list(filter(is_boolean, operands)), as_number)
+
+
+def _comparison(node: Node) -> Node:
+    _make_comparable(list(node.iter_expressions()))
+    return typed(enclosed(node) if isinstance(node.parent, exp.Predicate) else node, "boolean")
+
+
+def _like(node: Node) -> Node:
+    operands = _convert([node.this, node.expression], as_text)
+    return typed(exp.ILike(**node.args) if _ignores_case(operands) else node, "boolean")
+
+
+def _is(node: Node) -> Node:
+    if isinstance(node.expression, exp.Boolean):
+        _convert([node.this], as_condition)
+    return typed(node, "boolean")
+
+
+def _conditions(node: Node) -> Node:
+    _convert([node.args[key] for key in _CONDITIONS[node.key] if node.args.get(key)], as_condition)
+    if node.key == "join" and not any(map(node.args.get, ("on", "using", "method", "side"))):
+        node.set("kind", "CROSS")
+    return typed(node, "boolean")
+
+
+def _unify(node: Node, results: list[Node]) -> Node:
+    """Gives the possible results of a node a common type."""
+    results = [each for each in results if each and not isinstance(each, exp.Null)]
+    if any(map(is_text, results)):
+        _convert(results, as_text)
+        return typed(node, "text")
+    if not all(map(is_boolean, results)):
+        results = _convert(results, lambda each: as_number(each) if is_boolean(each) else each)
+    if any(map(is_float, results)):
+        return typed(node, "double precision")
+    if any(has_type(each, _TYPE.DECIMAL) for each in results):
+        return typed(node, decimal(max(map(scale, results))))
+    node.type = results[0].type if results else None
+    return node
+
+
+def _if(node: Node) -> Node:
+    if node.arg_key == "ifs":
+        return node
+    _convert([node.this], as_condition)
+    return _unify(node, [node.args["true"], node.args.get("false")])
+
+
+def _case(node: Node) -> Node:
+    tests = [branch.this for branch in node.args["ifs"]]
+    if node.this:
+        _make_comparable([node.this, *tests])
+    else:
+        _convert(tests, as_condition)
+    return _unify(node, [*(branch.args["true"] for branch in node.args["ifs"]), node.args.get("default")])
+
+
+def _nullif(node: Node) -> Node:
+    equal = _comparison(exp.EQ(this=node.this.copy(), expression=node.expression))
+    return _if(exp.If(this=equal, true=exp.Null(), false=node.this))
+
+
+def _extreme(node: Node) -> Node:
+    """In MySQL, greatest and least return NULL if any argument is NULL."""
+    operands = list(node.iter_expressions())
+    if any(map(is_text, operands)):
+        raise UntranslatableError(f"{node.key} of text is not translated")
+    missing = exp.or_(*(build("a IS NULL", "boolean", each) for each in operands))
+    call = exp.Anonymous(this=node.key, expressions=operands)
+    return _if(exp.If(this=typed(missing, "boolean"), true=exp.Null(), false=_unify(call, operands)))
+
+
+def _ordered(node: Node) -> Node:
+    key, query = node.this, node.parent.parent
+    if isinstance(key, exp.Column) and not key.table and isinstance(query, exp.Query):
+        key = next((each.unalias() for each in query.selects if each.alias == key.name), key)
+    if has_type(key, _TYPE.BPCHAR):
+        raise UntranslatableError("it sorts by an enum or set")
+    distinct = (
+        isinstance(query, exp.SetOperation) or query.args.get("distinct") or isinstance(node.parent.this, exp.Distinct)
+    )
+    if _ignores_case([key]) and not distinct:
+        node.set("this", _folded(key.copy()))
+    return node
+
+
+def _transparent(node: Node) -> Node:
+    """Translates a node that has the type of its operand."""
+    if node.key == "alias":
+        _convert([node.this], rounded)
+    elif node.key in {"min", "max"} and is_boolean(node.this):
+        _convert([node.this], as_number)
+    elif stored := node.meta.get("stored as"):
+        if stored == "boolean":
+            return as_condition(node.this)
+        return as_number(node.this) if is_boolean(node.this) else node.this
+    node.type = node.this.selects[0].type if isinstance(node.this, exp.Select) else node.this.type
+    return node
+
+
+def _column(node: Node) -> Node:
+    """Takes the type of a column of a subquery or CTE from its translation, which sqlglot's inference did not see."""
+    select = node.parent_select
+    for source in select.find_all(exp.Subquery, exp.Table) if select and node.table else ():
+        if source.alias == node.table:
+            query = next((cte for cte in node.root().find_all(exp.CTE) if cte.alias == source.name), source)
+            node.type = next((each.type for each in query.selects if each.alias == node.name), node.type)
+            break
+    return node
+
+
+_RULES: Final[dict[str, Callable[[Node], Node]]] = {
+    **RULES,
+    **dict.fromkeys(_COMPARISONS, _comparison),
+    **dict.fromkeys(_CONDITIONS, _conditions),
+    **dict.fromkeys(["alias", "paren", "subquery", "window", "min", "max", "lag", "lead", "escape"], _transparent),
+    **dict.fromkeys(["greatest", "least"], _extreme),
+    "case": _case,
+    "coalesce": lambda node: _unify(node, list(node.iter_expressions())),
+    "column": _column,
+    "if": _if,
+    "is": _is,
+    "like": _like,
+    "nullif": _nullif,
+    "ordered": _ordered,
+}

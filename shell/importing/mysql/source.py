@@ -1,0 +1,196 @@
+"""Opens a dump of MySQL or MariaDB as a plan. If it has several databases, each becomes a schema."""
+
+import codecs
+import re
+import tempfile
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from io import BufferedReader
+from pathlib import Path
+from textwrap import shorten
+from typing import Final
+
+from sqlglot import exp
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.shell.importing.mysql.dump import Dump, SourceName, SourceView
+from exdbsql.shell.importing.mysql.keys import primary_key, translate_key
+from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
+from exdbsql.shell.importing.mysql.script import DumpError, Script
+from exdbsql.shell.importing.mysql.tables import TargetTable
+from exdbsql.shell.importing.steps import Definition, Name, Omission, Options, Plan, Table
+from exdbsql.shell.importing.translation.expressions import UntranslatableError
+from exdbsql.shell.importing.translation.names import Namespace, literal, qualified, quote
+from exdbsql.shell.importing.translation.views import View, translate_views
+
+_CHECK_OPTION: Final = re.compile(r"(?i)(\sWITH\s+(?:CASCADED\s+|LOCAL\s+)?CHECK\s+OPTION)$")
+_COLLATIONS: Final = Omission(
+    "case-insensitive collations",
+    "case, accents and trailing spaces now count in queries and unique keys; "
+    "imported views and checks still ignore case when they compare, but not in GROUP BY, DISTINCT, UNION, min or max",
+)
+
+
+@contextmanager
+def open_source(path: Path, options: Options) -> Iterator[Plan]:
+    """Reads the dump. Raises `DataError` if it is damaged or incomplete."""
+    with path.open("rb") as file, tempfile.TemporaryFile() as spool:
+        script = Script(_reader(file))
+        dump = Dump(str(path), script, spool, options.encoding)
+        try:
+            dump.read()
+        except (DumpError, UnicodeError) as error:
+            raise DataError(f"{path}, line {script.line}: {error}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT) from error
+        try:
+            plan = _Planner(dump, options).plan()
+        except (DumpError, UntranslatableError) as error:
+            raise DataError(f"{path}: {error}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT) from error
+        yield plan
+
+
+def _reader(file: BufferedReader) -> Callable[[int], bytes]:
+    """PowerShell saves redirected output as UTF-16."""
+    if file.peek(2).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return codecs.EncodedFile(file, "utf-8", "utf-16").read
+    return file.read
+
+
+class _Planner:
+    def __init__(self, dump: Dump, options: Options) -> None:
+        self._dump, self._options = dump, options
+        self._translator = MySQLTranslator()
+        self._namespace = partial(Namespace, keep_case=options.keep_case)
+        self._names = {name[0]: self._namespace() for name in [*dump.tables, *dump.views, *dump.sequences]}
+        schemas = self._namespace()
+        self._schemas = {name: schemas.add(name) for name in self._names if name and len(self._names) > 1}
+        self._unused_types = {key.lower() for key in options.types}
+        self._omissions = list(dump.omissions)
+        self._next_values: dict[tuple[Name, str], int] = {}
+        self._targets = {name: self._target(name) for name in dump.tables}
+
+    def plan(self) -> Plan:
+        for key in self._unused_types:
+            raise ProgrammingError(f'--type: the dump has no column "{key}"', sqlstate=sqlstate.UNDEFINED_COLUMN)
+        before = list(self._before())
+        tables = [
+            self._table(name, each) for name, each in self._targets.items() if each.columns or name in self._dump.rows
+        ]
+        views = list(self._views())
+        steps = [*self._after(), *views, *self._differences()]
+        omissions = self._omissions + [step for step in steps if isinstance(step, Omission)]
+        after = [step for step in steps if isinstance(step, Definition)]
+        return Plan(
+            before=before,
+            tables=tables,
+            after=after,
+            next_values=self._next_values,
+            omissions=list(dict.fromkeys(omissions)),
+        )
+
+    def _name(self, kind: str, name: SourceName) -> Name:
+        return Name(self._schemas.get(name[0]), self._names[name[0]].add(name[1], f'{kind} "{name[1]}"'))
+
+    def _label(self, name: SourceName) -> str:
+        """Returns a name that is unique in the dump."""
+        return ".".join(name) if name[0] in self._schemas or name[0] not in self._names else name[1]
+
+    def _target(self, name: SourceName) -> TargetTable:
+        table = TargetTable(self._dump.tables[name], self._name("table", name), self._translator)
+        names = table.choose_columns(partial(self._chosen_type, name[1]), keep_case=self._options.keep_case)
+        self._omissions += names.omissions
+        self._translator.relations[self._label(name)] = table.relation
+        return table
+
+    def _chosen_type(self, table: str, column: str) -> str | None:
+        types = {key.lower(): value for key, value in self._options.types.items()}
+        long, short = f"{table}.{column}".lower(), column.lower()
+        self._unused_types -= {long, short}
+        return types.get(long) or types.get(short)
+
+    def _before(self) -> Iterator[Definition]:
+        for schema in self._schemas.values():
+            yield Definition(f'schema "{schema}"', f"CREATE SCHEMA IF NOT EXISTS {quote(schema)}", required=True)
+        for name, sequence in self._dump.sequences.items():
+            target = self._translator.sequences[name] = self._name("sequence", name)
+            sql = f"CREATE SEQUENCE {qualified(target)}{sequence.options}"
+            if sequence.position:
+                value, used = sequence.position
+                sql += f";\nSELECT setval({literal(qualified(target))}, {value}, {used})"
+            yield Definition(f'sequence "{name[1]}"', sql)
+
+    def _table(self, name: SourceName, table: TargetTable) -> Table:
+        rows = self._dump.rows.get(name)
+        if rows and not table.columns:
+            columns = list(map(self._namespace().add, rows.names))
+            return Table(table.name, "", columns, partial(rows.read, range(rows.width)), rows.locate, rows.count)
+        create = table.create(primary_key(table))
+        keys = [each.lower() for each in rows.names] if rows else list(table.columns)
+        for key in table.identities:
+            largest = rows.largest.get(key, rows.count) if rows else 0
+            self._next_values[table.name, table.columns[key].name] = max(table.source.next_value, largest + 1)
+        positions = [position for position, key in enumerate(keys) if key not in table.generated]
+        columns = [table.columns[keys[position]].name for position in positions]
+        if rows is None:
+            return Table(table.name, create, columns, lambda _: iter(()), lambda _: self._dump.file_name, 0)
+        for key, column in table.source.columns.items():
+            if key not in keys and column.default.endswith((")", "TIMESTAMP")):
+                raise DumpError(f'the rows of "{name[1]}" lack column "{column.name}", whose default is not a constant')
+        return Table(table.name, create, columns, partial(rows.read, positions), rows.locate, rows.count)
+
+    def _after(self) -> Iterator[Definition | Omission]:
+        """Foreign keys come last, because they need the unique indexes of other tables."""
+        foreign_keys: list[Definition | Omission] = []
+        for (database, _), table in self._targets.items():
+            yield from table.after
+            yield from table.update_trigger(self._names[database])
+            constraints = self._namespace()
+            for key in table.source.keys:
+                steps = translate_key(key, table, self._targets, self._names[database], constraints)
+                if key.kind == "FOREIGN":
+                    foreign_keys += steps
+                else:
+                    yield from steps
+        yield from foreign_keys
+
+    def _views(self) -> Iterator[Definition | Omission]:
+        views = []
+        for name, view in self._dump.views.items():
+            subject = f'view "{self._label(name)}"'
+            try:
+                views.append(self._view(name, view))
+            except UntranslatableError as error:
+                yield Omission(subject, str(error))
+            if view.invoker:
+                yield Omission(subject, "SQL SECURITY INVOKER is left out")
+        yield from translate_views(views, self._translator, keep_case=self._options.keep_case)
+
+    def _view(self, name: SourceName, view: SourceView) -> View:
+        query, *check_option = _CHECK_OPTION.split(view.query)
+        tree = self._translator.parse(query)
+        local = {cte.alias for cte in tree.find_all(exp.CTE)}
+        for table in list(tree.find_all(exp.Table)):
+            if table.db or table.name not in local:
+                table.set("alias", exp.TableAlias(this=exp.to_identifier(table.alias_or_name)))
+                table.set("this", exp.to_identifier(self._label((table.db or name[0], table.name)), quoted=True))
+        return View(self._label(name), self._name("view", name), tree, view.columns, "".join(check_option))
+
+    def _differences(self) -> Iterator[Omission]:
+        columns = defaultdict[str, list[str]](list)
+        for name, table in self._targets.items():
+            for column, difference in table.differences:
+                columns[difference].append(f'"{self._label(name)}.{column}"')
+            for clause in table.source.unknown:
+                yield Omission(f'table "{self._label(name)}"', f"{shorten(clause, 60)} is left out")
+            if any(map(table.ignores_case, table.source.columns.values())):
+                yield _COLLATIONS
+            if self._dump.lacks_zone and any(each.type == "timestamp" for each in table.source.columns.values()):
+                yield Omission("time zone", "the dump names none, so its timestamps are read as UTC")
+            if not table.columns:
+                yield Omission("rows without CREATE TABLE", "any zero dates become NULL")
+        for difference, labels in columns.items():
+            yield Omission(f"column{'s' * (len(labels) > 1)} {', '.join(labels)}", difference)
+        for names in self._names.values():
+            yield from names.omissions

@@ -1,0 +1,168 @@
+"""Translates a table with its columns."""
+
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from textwrap import shorten
+from typing import Final
+
+from exdbsql.shell.importing.mysql.clauses import Clauses
+from exdbsql.shell.importing.mysql.column_types import DATES, TEXTS, count_misfits, target_type, type_difference
+from exdbsql.shell.importing.mysql.constants import converter
+from exdbsql.shell.importing.mysql.definitions import SourceColumn, SourceTable
+from exdbsql.shell.importing.mysql.operands import ENUM_TEXT, EXACT_TEXT
+from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
+from exdbsql.shell.importing.steps import Definition, Name
+from exdbsql.shell.importing.translation.expressions import Column, Relation, UntranslatableError
+from exdbsql.shell.importing.translation.names import SYSTEM_COLUMNS, Namespace, literal, qualified, quote
+
+_CONSTANT: Final = re.compile(r"""(?is)['"].*|b'[01]*'|x'[\da-f]*'|0x[\da-f]+|[-+]?\d[-+\d.e]*|true|false""")
+_NOT_IMMUTABLE: Final = re.compile(r"\b(?:TO_CHAR|CONCAT_WS)\(|CURRENT_|LOCALTIME")
+
+
+@dataclass
+class TargetTable:
+    """The translation of a table."""
+
+    source: SourceTable
+    name: Name
+    translator: MySQLTranslator
+    columns: dict[str, Column] = field(default_factory=dict)  # by the source's name in lower case
+    generated: set[str] = field(default_factory=set)
+    identities: set[str] = field(default_factory=set)
+    after: list[Definition] = field(default_factory=list)
+    differences: list[tuple[str, str]] = field(default_factory=list)  # a column and what differs for it
+
+    def choose_columns(self, override: Callable[[str], str | None], *, keep_case: bool) -> Namespace:
+        """Chooses the names and types. `override` returns the user's type for a column."""
+        names = Namespace(keep_case=keep_case, reserved=SYSTEM_COLUMNS)
+        keys = [Clauses(key.body) for key in self.source.keys if key.kind in {"PRIMARY", "FOREIGN"}]
+        key_columns = {part.value().lower() for key in keys for part in key.split()}
+        for key, column in self.source.columns.items():
+            chosen = override(column.name) or self._type(column, is_key=column.auto_increment or key in key_columns)
+            self.columns[key] = Column(names.add(column.name, self._subject("column", column)), chosen)
+        return names
+
+    @property
+    def relation(self) -> Relation:
+        """The table for expressions, with the types that mark how MySQL compares its text."""
+        columns = {}
+        for key, column in self.source.columns.items():
+            name, type_name = self.columns[key]
+            if column.type in {"enum", "set"}:
+                type_name = ENUM_TEXT
+            elif type_name.startswith(("text", "varchar")) and not self.ignores_case(column):
+                type_name = EXACT_TEXT
+            columns[column.name] = Column(name, type_name)
+        return Relation(self.name, columns)
+
+    def ignores_case(self, column: SourceColumn) -> bool:
+        """Whether MySQL compares the column's text without regard to case."""
+        collation = (column.collation or self.source.collation).lower()
+        return column.type in TEXTS and not collation.endswith(("_bin", "_cs", "binary"))
+
+    def create(self, constraints: list[str]) -> str:
+        """Returns CREATE TABLE, and adds the parts that the target may refuse to `after`."""
+        lines = [" ".join(self._column(key, column)) for key, column in self.source.columns.items()]
+        if self.source.comment:
+            comment = f"COMMENT ON TABLE {qualified(self.name)} IS {literal(self.source.comment)}"
+            self.after.append(Definition(f'comment on "{self.source.name}"', comment))
+        return f"CREATE TABLE {qualified(self.name)} (\n    " + ",\n    ".join(lines + constraints) + "\n)"
+
+    def update_trigger(self, names: Namespace) -> Iterator[Definition]:
+        """Yields the trigger for ON UPDATE CURRENT_TIMESTAMP, which acts only if the row changes."""
+        stamps = [quote(self.columns[key].name) for key, column in self.source.columns.items() if column.on_update]
+        if not stamps:
+            return
+        stored = [quote(column.name) for key, column in self.columns.items() if key not in self.generated]
+        new, old = (", ".join(f"{row}.{name}" for name in stored) for row in ("NEW", "OLD"))
+        steps = "".join(
+            f"IF NEW.{name} IS NOT DISTINCT FROM OLD.{name} THEN NEW.{name} := statement_timestamp(); END IF; "
+            for name in stamps
+        )
+        # Generated columns are not yet computed in NEW, so whole rows would always differ.
+        changed = f"({new}) IS DISTINCT FROM ({old})" if self.generated else "NEW IS DISTINCT FROM OLD"
+        body = literal(f"BEGIN IF {changed} THEN {steps}END IF; RETURN NEW; END")
+        function = qualified(Name(self.name.schema, names.add(f"{self.name.name}_on_update")))
+        subject = f'ON UPDATE of table "{self.source.name}"'
+        yield Definition(subject, f"CREATE OR REPLACE FUNCTION {function}() RETURNS trigger LANGUAGE plpgsql AS {body}")
+        event = f"BEFORE UPDATE ON {qualified(self.name)} FOR EACH ROW"
+        yield Definition(subject, f"CREATE TRIGGER on_update {event} EXECUTE FUNCTION {function}()")
+
+    def _type(self, column: SourceColumn, *, is_key: bool) -> str:
+        chosen = target_type(column, has_misfits=self._has_misfits(column), is_key=is_key)
+        if difference := type_difference(column, chosen):
+            self.differences.append((column.name, difference))
+        return chosen
+
+    def _has_misfits(self, column: SourceColumn) -> bool:
+        default = [column.default.encode(errors="surrogateescape")] if _CONSTANT.fullmatch(column.default) else []
+        return bool(self.source.misfits[column.name.lower()] or count_misfits(column, default))
+
+    def _column(self, key: str, column: SourceColumn) -> Iterator[str]:
+        target = self.columns[key]
+        yield f"{quote(target.name)} {target.type}"
+        try:
+            yield from self._value_clause(key, column)
+        except UntranslatableError as error:
+            what = "the expression (the column has only what the dump holds)" if column.generated else "the default"
+            self.differences.append((column.name, f"{what} is left out: {error}"))
+        if column.type in DATES and target.type.startswith(("date", "timestamp")) and self._has_misfits(column):
+            self.differences.append((column.name, "zero dates became NULL, and NULL is allowed"))
+        elif column.not_null and (key in self.generated or not column.generated):
+            yield "NOT NULL"
+        if condition := self._domain(column, target):
+            yield f"CHECK ({condition})"
+        if column.unknown:
+            self.differences.append((column.name, f"{shorten(' '.join(column.unknown), 60)} is left out"))
+        if column.comment:
+            comment = f"COMMENT ON COLUMN {qualified(self.name)}.{quote(target.name)} IS {literal(column.comment)}"
+            self.after.append(Definition(self._subject("comment on", column), comment))
+
+    def _value_clause(self, key: str, column: SourceColumn) -> Iterator[str]:
+        target = self.columns[key]
+        if column.auto_increment:
+            if "int" not in target.type:
+                raise UntranslatableError(f"AUTO_INCREMENT needs an integer type, not {target.type}")
+            self.identities.add(key)
+            yield "GENERATED BY DEFAULT AS IDENTITY"
+        elif column.generated:
+            yield f"GENERATED ALWAYS AS ({self._generation(column, target)}) STORED"
+            self.generated.add(key)
+        elif _CONSTANT.fullmatch(column.default):
+            if (text := _constant_default(column, target)) is not None:
+                yield f"DEFAULT {literal(text)}"
+        elif column.default:
+            value = self.translator.value(column.default, self.relation, target.type)
+            alter = f"ALTER TABLE {qualified(self.name)} ALTER COLUMN {quote(target.name)} SET DEFAULT {value}"
+            self.after.append(Definition(self._subject("default of", column), alter))
+
+    def _generation(self, column: SourceColumn, target: Column) -> str:
+        for other in self.source.columns.values():
+            if f"`{other.name}`" in column.generated and (other.generated or other.type == "timestamp"):
+                raise UntranslatableError("it reads a generated column or a timestamp")
+        value = self.translator.value(column.generated, self.relation, target.type)
+        if _NOT_IMMUTABLE.search(value):
+            raise UntranslatableError("its translation is not immutable")
+        return value
+
+    def _domain(self, column: SourceColumn, target: Column) -> str | None:
+        """Returns the condition that the source's type implies."""
+        name, labels = quote(target.name), ", ".join(map(literal, column.arguments))
+        if column.type == "enum" and target.type == "text":
+            # Outside strict mode, MySQL stores an invalid label as ''.
+            return f"{name} IN ({labels}, '')" if self._has_misfits(column) else f"{name} IN ({labels})"
+        if column.type == "set" and target.type == "text":
+            return f"string_to_array({name}, ',') <@ ARRAY[{labels}]"
+        is_number = target.type.startswith(("smallint", "integer", "bigint", "numeric", "real", "double"))
+        return f"{name} >= 0" if column.unsigned and is_number else None
+
+    def _subject(self, kind: str, column: SourceColumn) -> str:
+        return f'{kind} "{self.source.name}.{column.name}"'
+
+
+def _constant_default(column: SourceColumn, target: Column) -> str | None:
+    try:
+        return converter(column.type, target.type, "utf-8", "+00:00")(column.default.encode(errors="surrogateescape"))
+    except UnicodeDecodeError as error:
+        raise UntranslatableError("it is not valid UTF-8") from error

@@ -1,0 +1,64 @@
+"""Follows the SET statements of a dump, which choose its character set, time zone and quoting."""
+
+from typing import Final
+
+from exdbsql.shell.importing.mysql.clauses import Clauses
+from exdbsql.shell.importing.mysql.constants import MYSQL_LATIN1
+from exdbsql.shell.importing.mysql.script import DumpError
+
+# Big5, GBK and Shift JIS are missing because the second byte of a character can be a backslash.
+_CODECS: Final = {
+    **dict.fromkeys(["", "utf8", "utf8mb3", "utf8mb4", "binary", "ascii", "default"], "utf-8"),
+    **{name: name for name in ("cp1250", "cp1251", "cp1256", "cp1257", "cp850", "cp852", "cp866", "latin2", "latin5")},
+    **{name: name for name in ("greek", "hebrew", "tis620", "macroman", "ujis", "euckr", "gb2312")},
+    "latin1": MYSQL_LATIN1,
+    "latin7": "iso8859-13",
+    "koi8r": "koi8-r",
+    "koi8u": "koi8-u",
+}
+# The head of a dump saves settings in these variables, and its last lines restore them.
+_BRACKETS: Final = frozenset({"@old_sql_mode", "@old_character_set_client"})
+
+
+class Variables:
+    """The variables of the session that would load the dump."""
+
+    def __init__(self) -> None:
+        self._values: dict[str, str] = {}
+        self.unrestored: set[str] = set()
+
+    def assign(self, clauses: Clauses) -> None:
+        """Reads what follows SET."""
+        for item in clauses.split():
+            name = "character_set_client" if item.accept("NAMES", "CHARACTER SET") else _variable(item)
+            item.accept("=", ": =")
+            if item.peek().startswith("@"):
+                source = _variable(item)
+                self.unrestored.discard(source)
+                self._values[name] = self._values.get(source, "")
+            else:
+                self._values[name] = item.value()
+            self.unrestored |= _BRACKETS & {name}
+
+    def has_mode(self, mode: str) -> bool:
+        """Whether a part of sql_mode contains `mode`."""
+        return mode in self._values.get("sql_mode", "").upper()
+
+    @property
+    def encoding(self) -> str:
+        """The codec of the statements."""
+        name = self._values.get("character_set_client", "").lower()
+        if name not in _CODECS:
+            raise DumpError(f'character set "{name}" is not supported; dump with --default-character-set=utf8mb4')
+        return _CODECS[name]
+
+    @property
+    def zone(self) -> str:
+        """The time zone of timestamps, or "" if the dump names none."""
+        zone = self._values.get("time_zone", "")
+        return "" if zone.upper() == "SYSTEM" else zone
+
+
+def _variable(clauses: Clauses) -> str:
+    clauses.accept("SESSION", "@@SESSION .")
+    return clauses.take().lower().removeprefix("@@")
