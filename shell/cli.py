@@ -112,31 +112,35 @@ def demo() -> None:
 
 @main.command()
 @click.argument("folder", metavar="[DIR]", required=False, type=click.Path(path_type=Path))
+@click.option("--listen", metavar="HOST[:PORT]", help="Address for clients.  [default: 127.0.0.1]")
 @click.option(
-    "--port", type=click.IntRange(0, 65535), metavar="N", help="SQL port; 0 takes a free one.  [default: 5500]"
+    "-p", "--port", type=click.IntRange(0, 65535), metavar="N", help="SQL port; 0 takes a free one.  [default: 5500]"
 )
 @click.option("--schema", metavar="FILE", type=click.Path(path_type=Path), help="SQL script for a new database.")
 @click.option(
     "-c", "--config", metavar="FILE", type=click.Path(path_type=Path), help="A node's TOML file, instead of DIR."
 )
 @click.option("--until-eof", is_flag=True, help="Also stop when standard input closes, as a parent's pipe does.")
-def serve(folder: Path | None, port: int | None, schema: Path | None, config: Path | None, until_eof: bool) -> None:
+def serve(
+    folder: Path | None, listen: str | None, port: int | None, schema: Path | None, config: Path | None, until_eof: bool
+) -> None:
     """Run a server until Ctrl-C, SIGTERM or SIGHUP.
 
-    DIR holds a durable database, and is created if it is missing. The server listens on 127.0.0.1, and its user and
-    database are named exdb. With -c, the server is the node that FILE describes.
+    DIR holds a durable database, and is created if it is missing. Its user and database are named exdb. Beyond
+    loopback, the server requires a password in EXDBSQL_SQL_ADMIN_PASSWORD or EXDBSQL_SQL_ADMIN_PASSWORD_FILE.
+
+    With -c, the server is the node that FILE describes.
     """
-    if config is not None and (folder, port, schema) != (None, None, None):
-        raise click.UsageError("-c cannot be combined with DIR, --port or --schema")
+    if config is not None and (folder, listen, port, schema) != (None, None, None, None):
+        raise click.UsageError("-c cannot be combined with DIR, --listen, --port or --schema")
     if config is None and folder is None:
         raise click.UsageError("give a directory (exdbsql serve ./data) or a configuration (exdbsql serve -c FILE)")
-    from exdbsql.common.address import DEFAULT_SQL_PORT
     from exdbsql.daemon.standalone import serve_folder
 
     if config is not None:
         _serve_node(config, until_eof=until_eof)
     elif folder is not None:
-        or_exit(lambda: serve_folder(folder, DEFAULT_SQL_PORT if port is None else port, schema, until_eof=until_eof))
+        or_exit(lambda: serve_folder(folder, port, schema, listen=listen, until_eof=until_eof))
 
 
 def _serve_node(config: Path, *, until_eof: bool = False) -> None:
@@ -184,8 +188,8 @@ def shell(
 ) -> None:
     """Open a SQL shell on TARGET.
 
-    TARGET is host:port or exdb://host:port/ for a server, path/to/folder for a durable database, or exdb:///NAME for a
-    database shared by a local process. The default is an in-memory database.
+    TARGET is host:port or a postgresql:// or exdb:// URL for a server, path/to/folder for a durable database, or
+    exdb:///NAME for a database shared by a local process. The default is an in-memory database.
 
     Exit codes: 0 done, 1 a statement failed, 2 no connection, 3 a script stopped at an error.
     """

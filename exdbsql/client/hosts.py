@@ -78,6 +78,12 @@ class Hosts:
             welcome = log_in(wire, address, self.target, self.options)
         except ProtocolError as error:
             wire.close()
+            if wire.has_postgresql_error:
+                raise OperationalError(
+                    f"the server at {address} is PostgreSQL or a proxy for it, not exdbsql",
+                    sqlstate=states.CANNOT_CONNECT,
+                    hint="Use psql for this server, or copy its data with: exdbsql import URL ./folder",
+                ) from error
             raise OperationalError(f"{address}: {error.message}", sqlstate=states.CANNOT_CONNECT) from error
         except OperationalError as error:
             wire.close()

@@ -8,7 +8,7 @@ from typing import Any, Final
 from exdbsql.auth.scram import ClientExchange
 from exdbsql.auth.tls import TlsStream, client_context, reason_of
 from exdbsql.client.options import ClientOptions
-from exdbsql.common.address import Address, SharedName, Target
+from exdbsql.common.address import LIBPQ_SCHEMES, Address, SharedName, Target
 from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import WireSocket
 from exdbsql.schema import sqlstate as states
@@ -49,6 +49,8 @@ def log_in(wire: WireSocket, address: Address | SharedName, target: Target, opti
             hint="Set ssl_cert_file and ssl_key_file under [sql] in the node's configuration.",
         )
     if reply == login_messages.AUTHENTICATE:
+        if target.scheme in LIBPQ_SCHEMES:  # as in libpq, it is used only on request: it may be another server's
+            password = password or os.environ.get("PGPASSWORD")
         if not password:
             raise PasswordRequiredError(
                 f"the node at {address} requires a password",

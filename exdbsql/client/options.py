@@ -1,10 +1,13 @@
-"""Parses the options after "?" in an ``exdb://`` target. Times are seconds.
+"""Parses the options after "?" in a URL. Times are seconds.
 
 - `connect_timeout` (5): the time for each host's handshake, and for a node to respond after a waiting task is
   cancelled.
 - `heartbeat` (5): the period of silence after which the client sends a ping. With 0 it waits indefinitely.
 - `heartbeat_timeout` (30): the period of silence after which the connection is lost (08006, 08007).
 - `sslmode` and `sslrootcert`: as in libpq. The default mode is verify-full with `sslrootcert`, and prefer without it.
+- `application_name` and `options`: as in libpq. They are applied with SET after the login.
+
+Other libpq parameters are accepted only if they ask for nothing that the client lacks.
 
 A node answers pings while statements run, except during a C call that holds the GIL. `heartbeat_timeout` should exceed
 the longest such call.
@@ -15,21 +18,40 @@ from dataclasses import dataclass
 from typing import Any
 
 from exdbsql.auth.tls import SSL_MODES, SYSTEM_ROOTS
-from exdbsql.common.address import Target
+from exdbsql.common.address import LIBPQ_SCHEMES, Target
+from exdbsql.common.startup_options import parse_options
 from exdbsql.schema.errors import InterfaceError
 
 LONGEST_S = 86400.0
+_KEEPALIVE_OPTIONS = ("keepalives", "keepalives_idle", "keepalives_interval", "keepalives_count", "tcp_user_timeout")
+"""They have no effect, because the heartbeat detects a lost node."""
+_SATISFIED_VALUES = {
+    "channel_binding": ("disable", "prefer"),
+    "gssencmode": ("disable", "prefer"),
+    "ssl_min_protocol_version": ("tlsv1", "tlsv1.1", "tlsv1.2"),
+    "target_session_attrs": ("any",),
+    "load_balance_hosts": ("disable",),
+    "client_encoding": ("utf8", "utf-8", "auto"),
+}
 
 
 @dataclass(frozen=True, slots=True)
 class ClientOptions:
-    """The client's timeouts, in seconds, and its TLS settings."""
+    """The client's timeouts, in seconds, and its TLS and session settings."""
 
     connect_timeout: float = 5.0
     heartbeat: float = 5.0
     heartbeat_timeout: float = 30.0
     sslmode: str = "prefer"
     sslrootcert: str | None = None
+    application_name: str = ""
+    options: str = ""
+
+    @property
+    def settings(self) -> dict[str, str]:
+        """The settings of a new session. Raises ProgrammingError if `options` is malformed."""
+        named = {"application_name": self.application_name} if self.application_name else {}
+        return dict(parse_options(self.options)) | named
 
     @property
     def requires_tls(self) -> bool:
@@ -45,10 +67,15 @@ def read_options(target: Target) -> ClientOptions:
     """
     values: dict[str, Any] = {}
     for name, text in target.options:
+        if _has_no_effect(name, text):
+            continue
         if name not in ClientOptions.__slots__:
             known = ", ".join(ClientOptions.__slots__)
             raise InterfaceError(f"unknown option {name!r} in {target}", hint=f"valid options are {known}")
-        values[name] = text if name.startswith("ssl") else _seconds(name, text)
+        if (name, text) == ("connect_timeout", "0") and target.scheme in LIBPQ_SCHEMES:
+            values[name] = LONGEST_S
+        else:
+            values[name] = _seconds(name, text) if name.endswith(("timeout", "heartbeat")) else text
     if "sslrootcert" in values:
         values.setdefault("sslmode", "verify-full")
         values["sslrootcert"] = _root_certificate(values["sslrootcert"])
@@ -60,6 +87,13 @@ def read_options(target: Target) -> ClientOptions:
             hint="heartbeat_timeout must be at least twice as long as heartbeat",
         )
     return options
+
+
+def _has_no_effect(name: str, text: str) -> bool:
+    accepted = _SATISFIED_VALUES.get(name)
+    if accepted and text.lower() not in accepted:
+        raise InterfaceError(f"{name}={text} is not supported", hint=f"supported values are {', '.join(accepted)}")
+    return bool(accepted) or name in _KEEPALIVE_OPTIONS
 
 
 def _root_certificate(text: str) -> str:

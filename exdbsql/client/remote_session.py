@@ -58,14 +58,25 @@ _SENDABLE: Final = frozenset({tuple, list, dict, type(None)})
 
 
 def connect_remote(target: str) -> "RemoteSession":
-    """A session with the first node of an ``exdb://`` target that answers.
+    """A session with the first node of a URL that answers.
 
     Raises:
         InterfaceError: the target cannot be read.
         NotSupportedError, OperationalError: the server refuses, or nobody answers (08001).
     """
     parsed = parse_target(target)
-    return RemoteSession(Hosts(parsed, read_options(parsed)))
+    options = read_options(parsed)
+    settings = options.settings
+    session = RemoteSession(Hosts(parsed, options))
+    try:
+        for name, value in settings.items():
+            session.run("SELECT pg_catalog.set_config($1, $2, false)", (name, value))
+        if settings:
+            session.run("COMMIT")
+    except BaseException:
+        session.close()
+        raise
+    return session
 
 
 class RemoteSession:

@@ -1,20 +1,40 @@
-"""Parses ``host:port``, ``[v6]:port`` and ``exdb://`` URLs.
+"""Parses ``host:port``, ``[v6]:port``, and ``exdb://`` and ``postgresql://`` URLs.
 
 A URL may list several hosts. ``exdb:///NAME`` names a database that a process on this machine shares. Configuration
 files, ``connect()`` and ``discover()`` all use this parser, so they report the same errors. Host names are not resolved
 here.
 """
 
+import os
 import re
 from dataclasses import dataclass
-from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlsplit
+from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlencode, urlsplit
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InterfaceError
 
 SCHEME = "exdb"
+LIBPQ_SCHEMES = ("postgresql", "postgres")
+LIBPQ_PORT = 5432
 DEFAULT_SQL_PORT = 5500
 DEFAULT_HTTP_ADDRESS = "127.0.0.1:5700"
+_LIBPQ_VARIABLES = {
+    "host": "PGHOST",
+    "port": "PGPORT",
+    "user": "PGUSER",
+    "dbname": "PGDATABASE",
+    "application_name": "PGAPPNAME",
+    "options": "PGOPTIONS",
+    "connect_timeout": "PGCONNECT_TIMEOUT",
+    "sslmode": "PGSSLMODE",
+    "sslrootcert": "PGSSLROOTCERT",
+    "sslcrl": "PGSSLCRL",
+    "sslcrldir": "PGSSLCRLDIR",
+    "ssl_min_protocol_version": "PGSSLMINPROTOCOLVERSION",
+    "channel_binding": "PGCHANNELBINDING",
+    "gssencmode": "PGGSSENCMODE",
+    "require_auth": "PGREQUIREAUTH",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +51,7 @@ class Address:
     @property
     def is_loopback(self) -> bool:
         """Whether only this machine can reach it, as far as the text tells."""
-        return self.host in ("localhost", "::1") or self.host.startswith("127.")
+        return self.host in ("localhost", "::1") or re.fullmatch(r"127(\.[0-9]+)+", self.host) is not None
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,12 +131,22 @@ class Target:
     password: str | None = None
     database: str | None = None
     options: tuple[tuple[str, str], ...] = ()
+    scheme: str = SCHEME
+
+    @property
+    def url(self) -> str:
+        """The complete URL, including the password. Its query has only `options`."""
+        user, password, database = (quote(part or "", safe="") for part in (self.user, self.password, self.database))
+        hosts = ",".join(str(address) for address in self.addresses if isinstance(address, Address))
+        login = f"{user}:{password}@" if user or password else ""
+        query = f"?{urlencode(self.options, quote_via=quote)}" if self.options else ""
+        return f"{self.scheme}://{login}{hosts}/{database}{query}"
 
     def __str__(self) -> str:
         if isinstance(self.addresses[0], SharedName):
             return str(self.addresses[0])
         user = f"{self.user}@" if self.user else ""
-        return f"{SCHEME}://{user}{','.join(map(str, self.addresses))}/{self.database or ''}"
+        return f"{self.scheme}://{user}{','.join(map(str, self.addresses))}/{self.database or ''}"
 
     def __repr__(self) -> str:
         return f"Target({str(self)!r})"
@@ -128,7 +158,7 @@ def is_remote_target(text: str) -> bool:
 
 
 def parse_target(text: str) -> Target:
-    """Read an ``exdb://`` target.
+    """Read an ``exdb://``, ``postgresql://`` or ``postgres://`` target.
 
     Raises:
         InterfaceError: another scheme, or a bad address in it.
@@ -137,15 +167,15 @@ def parse_target(text: str) -> Target:
         parts = urlsplit(text)
     except ValueError:  # its message may quote the password
         parts = None
-    if parts is not None and parts.scheme != SCHEME:
+    if parts is not None and parts.scheme not in (SCHEME, *LIBPQ_SCHEMES):
         raise InterfaceError(
             f"unknown scheme {parts.scheme!r} in {_without_password(text)!r}",
             sqlstate=states.INVALID_PARAMETER_VALUE,
-            hint="a target over the network looks like exdb://127.0.0.1:5500/",
+            hint="a target over the network looks like exdb://127.0.0.1:5500/ or postgresql://exdb@127.0.0.1:5500/exdb",
         )
     if parts is not None:
         try:
-            return _target_of(parts)
+            return _target_of(parts) if parts.scheme == SCHEME else _libpq_target(parts)
         except InterfaceError:
             if text.count("@") == parts.netloc.count("@"):  # otherwise, part of the password was taken for a host
                 raise
@@ -174,7 +204,42 @@ def _target_of(parts: SplitResult) -> Target:
     )
 
 
+def _libpq_target(parts: SplitResult) -> Target:
+    """As in libpq, the query overrides the rest of the URL, and the environment supplies what is missing."""
+    if parts.fragment or "@" in parts.path:
+        raise InterfaceError("the characters # and @ in a URL must be percent-encoded")
+    login, _, hosts = parts.netloc.rpartition("@")
+    user, _, password = login.partition(":")
+    names, ports = zip(*map(_split, hosts.split(",")), strict=True)
+    written = {"user": user, "password": password, "dbname": parts.path[1:], "host": ",".join(names)}
+    written["port"] = ",".join(port or "" for port in ports)
+    values = {name: os.environ[variable] for name, variable in _LIBPQ_VARIABLES.items() if os.environ.get(variable)}
+    values |= {name: unquote(text) for name, text in written.items() if text}
+    values |= parse_qsl(parts.query.replace("+", "%2B"), keep_blank_values=True)
+    return Target(
+        paired_addresses(values.pop("host", ""), values.pop("port", "")),
+        values.pop("user", None) or None,
+        values.pop("password", None) or None,
+        values.pop("dbname", None) or None,
+        tuple(values.items()),
+        parts.scheme,
+    )
+
+
+def paired_addresses(hosts: str, ports: str) -> tuple[Address, ...]:
+    """Combine libpq's comma-separated lists. A single port applies to all hosts. Raises InterfaceError."""
+    names, numbers = hosts.split(","), ports.split(",")
+    if len(numbers) == 1:
+        numbers *= len(names)
+    if len(numbers) != len(names):
+        raise InterfaceError(f"could not match {len(numbers)} port numbers to {len(names)} hosts")
+    if any(name.startswith("/") for name in names):
+        raise InterfaceError(f"host {hosts!r} is a socket directory, but exdbsql servers listen only on TCP")
+    names = [f"[{name}]" if ":" in name else name or "127.0.0.1" for name in names]
+    return tuple(parse_address(f"{name}:{port or LIBPQ_PORT}") for name, port in zip(names, numbers, strict=True))
+
+
 def _without_password(text: str) -> str:
-    scheme, _, rest = text.partition("://")
+    scheme, _, rest = re.split(r"[?&]\w*password=", text)[0].partition("://")
     login, at, hosts = rest.rpartition("@")
     return f"{scheme}://{login.partition(':')[0]}{at}{hosts.partition('?')[0]}"

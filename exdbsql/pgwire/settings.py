@@ -1,13 +1,12 @@
 """The settings of a startup packet, and those that ParameterStatus reports."""
 
-import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.commands.configuration.setting_definitions import find_setting
-from exdbsql.schema import sqlstate as states
+from exdbsql.common.startup_options import parse_options
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session
@@ -51,20 +50,6 @@ def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
     settings.set_defaults({name: value for name, value in defaults.items() if name not in of_role} | given)
     settings.report(server_version=SERVER_VERSION)
     session.autocommit = True
-
-
-def parse_options(text: str) -> Iterator[tuple[str, str]]:
-    """Read ``-c name=value`` and ``--name=value``. A backslash escapes the next character."""
-    words = (re.sub(r"\\(.)", r"\1", word) for word in re.findall(r"(?:\\.|\S)+", text))
-    for word in words:
-        name, equals, value = (next(words, "") if word == "-c" else word[2:]).partition("=")
-        if not equals or not word.startswith(("-c", "--")):
-            raise ProgrammingError(
-                f"invalid command-line argument for server process: {word}",
-                sqlstate=states.SYNTAX_ERROR,
-                hint="Write options as -c name=value.",
-            )
-        yield name.lower().replace("-", "_"), value
 
 
 def reported(session: "Session") -> dict[str, str]:

@@ -156,6 +156,11 @@ class WireSocket:
         self._tls.is_closed = True
         self.close()
 
+    @property
+    def has_postgresql_error(self) -> bool:
+        """Whether the unread data is an ErrorResponse, with which PostgreSQL answers a hello."""
+        return self._buffer.startswith(b"E\0\0")
+
     def set_limit(self, limit: int) -> None:
         """Set the maximum message size after the handshake."""
         self.limit = limit

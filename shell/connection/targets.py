@@ -4,6 +4,7 @@
 nothing                       an in-memory database in this process
 ``host:port``, ``host``       a node over the network (the port defaults to 5500)
 ``exdb://user@host:port/``    the same, spelled out
+``postgresql://...``          the same, as libpq reads it
 ``exdb:///NAME``              a database that a process of this machine shares under that name
 ``path/to/folder``            a database in this process, if the text looks like a path
 ============================  ===================================================
@@ -38,7 +39,8 @@ def link_to(target: str | None, *, read_only: bool = False) -> Link:
     if _is_path(target):
         return Link(target, lambda: _connect(target, read_only), embedded=True)
     if is_remote_target(target):
-        return _remote_link(str(parse_target(target)), target, read_only)
+        parsed = parse_target(target)
+        return _remote_link(str(parsed), parsed.url, read_only)
     address = parse_address(target, default_port=DEFAULT_SQL_PORT)
     return _remote_link(str(address), f"exdb://{address}/", read_only)
 

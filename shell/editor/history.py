@@ -11,7 +11,9 @@ from pathlib import Path
 
 from prompt_toolkit.history import FileHistory
 
-_SECRET = re.compile(r"(?:\b|exdb_|pg)password\b|(?:\w://|\\c(?:onnect)?\s+)[^/\s:]*:(?!//).*@", re.IGNORECASE)
+_SECRET = re.compile(
+    r"(?:\b|exdb_|admin_|pg|ssl)password\b|(?:\w://|\\c(?:onnect)?\s+)[^/\s:]*:(?!//).*@", re.IGNORECASE
+)
 
 
 def holds_secret(text: str) -> bool:

@@ -32,8 +32,8 @@ class _Unavailable(Exception):
 def status(target: str, as_json: bool, watch: bool, interval: float) -> None:
     """Show the role, quorum, members, tables and connections of TARGET.
 
-    TARGET is host:port or exdb://host:port/ for a server, path/to/folder for a durable database, or exdb:///NAME for a
-    database shared by a local process.
+    TARGET is host:port or a postgresql:// or exdb:// URL for a server, path/to/folder for a durable database, or
+    exdb:///NAME for a database shared by a local process.
 
     Exit codes: 0 the status was read, 1 the request failed, 2 no connection.
     """

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import socket
 import subprocess
 import sys
@@ -124,3 +125,43 @@ def test_closed_input_does_not_interrupt_the_start(tmp_path, schema, code, text)
     with Popen([*command, "--until-eof"], cwd=tmp_path, text=True, **options) as process:
         assert text in process.stdout.read()
         assert process.wait() == code
+
+
+def test_every_command_takes_the_printed_url(tmp_path, monkeypatch):
+    (tmp_path / "schema.sql").write_text("CREATE TABLE t (n int)")
+    variables = {
+        "EXDBSQL_DATABASE_SCHEMA": str(tmp_path / "schema.sql"),
+        "EXDBSQL_SQL_LISTEN": "127.0.0.2:1",
+        "EXDBSQL_SQL_AUTH": "password",
+        "EXDBSQL_SQL_ADMIN_PASSWORD": "sesame",
+    }
+    monkeypatch.setenv("PGPASSWORD", "sesame")
+    with server(tmp_path / "shop", "--listen", "127.0.0.1", env=os.environ | variables) as (_, url):
+        shell = ["shell", "-c", f"\\c {url}?password=sesame", "-c", "\\c exdb", "-c", "TABLE t"]
+        for command, *rest in (shell, ["status"], ["dump"], ["backup", str(tmp_path / "backup")]):
+            result = CliRunner().invoke(main, [command, url, *rest])
+            assert result.exit_code == 0 and "sesame" not in result.output, result.output
+        with exdbsql.connect(f"{url}?application_name=a+b&options=-c%20search_path%3Dx,y") as connection:
+            connection.rollback()
+            query = "SELECT current_setting('application_name'), current_setting('search_path')"
+            assert connection.execute(query).fetchall() == rows(
+                f"{url}?application_name=a+b&options=-c%20search_path%3Dx,y", query
+            )
+        monkeypatch.setenv("PGSSLMODE", "require")
+        with pytest.raises(exdbsql.OperationalError, match="does not offer TLS"):
+            exdbsql.connect(url)
+
+
+def test_a_schema_runs_no_shell_command(tmp_path):
+    (tmp_path / "schema.sql").write_text(f"\\! touch {tmp_path}/ran\n")
+    assert "not supported in a start-up schema" in refusal(tmp_path / "shop", "--schema", tmp_path / "schema.sql")
+    assert not (tmp_path / "ran").exists()
+
+
+@pytest.mark.slow
+def test_beyond_loopback_every_login_needs_a_password(tmp_path):
+    isolated = ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+    if not shutil.which("unshare") or subprocess.call([*isolated, "true"]):
+        pytest.skip("no network namespace can be created")
+    script = os.path.join(os.path.dirname(__file__), "exposed_server.py")
+    assert subprocess.call([*isolated, sys.executable, script], cwd=tmp_path, timeout=120) == 0

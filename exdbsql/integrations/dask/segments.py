@@ -108,7 +108,7 @@ def _listed_nodes(url: str, table: str, cluster: int) -> dict[int, str]:
 
 
 def _with_host(url: str, address: str) -> str:
-    parts = urlsplit(url)
+    parts = urlsplit(parse_target(url).url)
     login, at, _ = parts.netloc.rpartition("@")
     return parts._replace(netloc=f"{login}{at}{address}").geturl()
 

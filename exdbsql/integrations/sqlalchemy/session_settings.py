@@ -1,7 +1,8 @@
 """Gives a new session the settings that it would have over PostgreSQL's protocol."""
 
 from exdbsql import Connection, DatabaseError, NotSupportedError, ProgrammingError
-from exdbsql.pgwire.settings import client_defaults, parse_options
+from exdbsql.common.startup_options import parse_options
+from exdbsql.pgwire.settings import client_defaults
 from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED, INVALID_PARAMETER_VALUE, UNDEFINED_COLUMN, UNDEFINED_OBJECT
 
 

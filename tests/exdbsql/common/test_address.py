@@ -44,6 +44,6 @@ def test_a_target_has_several_hosts_and_never_prints_its_password() -> None:
 
 def test_another_scheme_is_refused_without_showing_the_password() -> None:
     with pytest.raises(InterfaceError) as caught:
-        parse_target("postgres://ann:secret@h/")
-    assert "postgres" in caught.value.message
+        parse_target("mysql://ann:secret@h/")
+    assert "mysql" in caught.value.message
     assert "secret" not in str(caught.value)
