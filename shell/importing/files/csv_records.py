@@ -1,0 +1,107 @@
+"""Rewrites CSV as COPY text, a block at a time.
+
+The `csv` module cannot tell a quoted empty field from an unquoted one before Python 3.12, and its limit on the size of
+a field is global. As in spreadsheets, a quote is special only at the start of a field.
+"""
+
+import re
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from exdbsql.commands.copy.text_format import unescaped
+from exdbsql.shell.importing.copy_text import escape
+from exdbsql.shell.importing.files.text_file import TextFile, bad_file, count_lines, find_invalid, with_line_feeds
+
+# Stands for a quoted field while the text around it is rewritten. Valid input has no NUL.
+QUOTED: Final = "\0"
+_INSIDE_QUOTES: Final = '[^"]*+(?>""[^"]*+)*+'
+_STAYS_OPEN: Final = re.compile(_INSIDE_QUOTES)
+_QUOTE_HINT: Final = 'Within a quoted field, write a quote as "". If the separator is wrong, set --delimiter.'
+
+
+class Block(NamedTuple):
+    """Records as lines of COPY text, and the file's line on which the first one starts."""
+
+    records: list[str]
+    first_line: int
+
+    def line_of(self, index: int) -> int:
+        """The file's line on which a record starts."""
+        return self.first_line + index + count_lines(unescaped("\t".join(self.records[:index])))
+
+
+class RecordReader:
+    """Parses a file with a known separator. An unquoted field that equals `null` is NULL, as in COPY."""
+
+    def __init__(self, file: TextFile, delimiter: str, null: str = "") -> None:
+        self._file, self._delimiter = file, delimiter
+        # Two patterns that start with a literal are faster than one that starts with a set.
+        self._first_null = re.compile(rf"\n{re.escape(escape(null))}(?=[\t\n])")
+        self._later_null = re.compile(rf"\t{re.escape(escape(null))}(?=[\t\n])")
+        separator = re.escape(delimiter)
+        self._quoted_field = re.compile(rf'"(?:(?<={separator}")|(?<![^\r\n]"))({_INSIDE_QUOTES})"?')
+        self._text_after_quote = re.compile(rf"\0(?!{separator})[^\r\n]")
+
+    def outline(self, text: str) -> str:
+        """`text` with `QUOTED` for each quoted field, and LF for each line end."""
+        return with_line_feeds(self._quoted_field.sub(QUOTED, text))
+
+    def blocks(self) -> Iterator[Block]:
+        """Yields all records, blank ones too. Raises DataError for bad quotes and bytes."""
+        line, rest = 1, ""
+        texts = self._file.blocks()
+        for text in texts:
+            if rest:
+                text = self._close_quote(rest, text, texts, line)
+            if (at := find_invalid(text)) is not None:
+                raise self._file.invalid(self._place(text[:at], line), text[at])
+            parts = self._quoted_field.split(text) if '"' in text else [text]
+            self._check_quotes(text, parts, line)
+            rest = ""
+            if not parts[-1]:  # the last line end is within quotes
+                end = self._last_record_start(text)
+                text, rest = text[:end], text[end:]
+                parts = self._quoted_field.split(text)
+            if text:
+                yield Block(self._rewrite(parts).split("\n")[:-1], line)
+                line += count_lines(text)
+        if rest:
+            self._close_quote(rest, "", texts, line)
+
+    def _close_quote(self, start: str, text: str, texts: Iterator[str], line: int) -> str:
+        """Extends `start`, which ends within quotes, by `text` and further blocks until the field ends."""
+        pieces = [start, text]
+        while _STAYS_OPEN.fullmatch(pieces[-1]):
+            pieces.append(next(texts, ""))
+            if not pieces[-1]:
+                *_, field = self._quoted_field.finditer(start)
+                raise bad_file(self._place(start[: field.start()], line), "the quote is never closed", _QUOTE_HINT)
+        return "".join(pieces)
+
+    def _last_record_start(self, text: str) -> int:
+        masked = self._quoted_field.sub(lambda field: QUOTED * len(field[0]), text)
+        return max(masked.rfind("\n"), masked.rfind("\r")) + 1
+
+    def _check_quotes(self, text: str, parts: list[str], line: int) -> None:
+        if len(parts) > 1 and (found := self._text_after_quote.search(QUOTED.join(parts[::2]))):
+            field = list(self._quoted_field.finditer(text))[found.string.count(QUOTED, 0, found.start())]
+            problem = "the quote is not closed at the end of the field"
+            raise bad_file(self._place(text[: field.start()], line), problem, _QUOTE_HINT)
+
+    def _place(self, before: str, line: int) -> str:
+        column = self.outline(before).rpartition("\n")[2].count(self._delimiter) + 1
+        return f"{self._file.path}, line {line + count_lines(before)}, column {column}"
+
+    def _rewrite(self, parts: list[str]) -> str:
+        """`parts` alternates between unquoted text and the contents of a quoted field."""
+        outer = with_line_feeds(QUOTED.join(parts[::2])).replace("\\", "\\\\").replace("\ufeff", escape("\ufeff"))
+        if self._delimiter != "\t":
+            outer = outer.replace("\t", "\\t").replace(self._delimiter, "\t")
+        parts[::2] = self._mark_nulls(outer).split(QUOTED)
+        if len(parts) > 1:
+            parts[1::2] = escape(QUOTED.join(parts[1::2])).replace('""', '"').split(QUOTED)
+        return "".join(parts)
+
+    def _mark_nulls(self, text: str) -> str:
+        text = self._later_null.sub(r"\t\\N", "\n" + text)
+        return self._first_null.sub(r"\n\\N", text)[1:]

@@ -1,0 +1,104 @@
+"""Decides which files make a table, and in which format."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from exdbsql.shell.importing.files.text_file import bad_file, open_bytes
+from exdbsql.shell.importing.steps import Omission
+
+_FORMATS: Final = {
+    **dict.fromkeys((".csv", ".tsv", ".tab", ".psv"), "csv"),
+    **dict.fromkeys((".jsonl", ".ndjson", ".json"), "jsonl"),
+    **dict.fromkeys((".parquet", ".parq", ".pq"), "parquet"),
+}
+_WORKBOOKS: Final = (".xlsx", ".xlsm", ".xlsb", ".xls", ".ods", ".numbers")
+_COMPRESSION: Final = re.compile(r"(?<=.)\.(gz|gzip|snappy|zstd)(?=$|\.parquet$)", re.IGNORECASE)
+_ARCHIVE: Final = re.compile(rb"PK\x03\x04|\xd0\xcf\x11\xe0|BZh\d1AY|\xfd7zXZ|\x28\xb5\x2f\xfd")
+_JSON: Final = re.compile(rb'(\xef\xbb\xbf)?\s*(\[\s*)?\{\s*["}]')
+# The names that Spark, Dask, DuckDB, Polars and pyarrow give to parts.
+_PART: Final = re.compile(r"part[-._]\d|data_\d{1,3}\.|0\d{7}\.|[0-9a-f]{32}\b")
+
+
+class Input(NamedTuple):
+    """The file or the folder of parts for one table."""
+
+    path: Path
+    format: str
+    parts: list[Path]
+
+    @property
+    def name(self) -> str:
+        """The file's name without its extensions."""
+        return _plain_name(self.path.resolve() if self.path.name in ("", "..") else self.path).stem
+
+
+def find_inputs(path: Path, chosen_format: str | None) -> Iterator[Input | Omission]:
+    """Yields the tables at `path`, and the entries of a folder that are skipped."""
+    if not path.is_dir():
+        yield Input(path, _format_of(path, chosen_format), [path])
+    elif parts := _parts(path):
+        yield Input(path, "parquet", parts)
+    else:
+        yield from (_folder_entry(entry, chosen_format) for entry in _entries(path))
+
+
+def _folder_entry(path: Path, chosen_format: str | None) -> Input | Omission:
+    suffix = _plain_name(path).suffix.lower()
+    if path.is_dir():
+        parts = _parts(path)
+        return Input(path, "parquet", parts) if parts else Omission(str(path), "skipped, because it is a folder")
+    if suffix in _WORKBOOKS:
+        return Omission(str(path), "skipped, because it is a workbook; save each sheet as CSV")
+    found = _FORMATS.get(suffix, chosen_format if suffix in (".txt", ".dat", "") else None)
+    if found is None or chosen_format not in (None, found) or not path.is_file():
+        return Omission(str(path), f"skipped, because it is not a {chosen_format or 'CSV, JSON or Parquet'} file")
+    return Input(path, _format_of(path, found), [path])
+
+
+def _format_of(path: Path, chosen_format: str | None) -> str:
+    with open_bytes(path) as file:
+        start = file.read(256)
+    suffix = _plain_name(path).suffix.lower()
+    if _ARCHIVE.match(start):
+        if suffix in _WORKBOOKS:
+            raise bad_file(path, "a workbook cannot be imported", "Save each sheet as CSV, and import those files.")
+        raise bad_file(path, "the file is an archive or a workbook", "Unpack it, or save each sheet as CSV.")
+    by_content = "parquet" if start.startswith(b"PAR1") else "jsonl" if _JSON.match(start) else "csv"
+    return chosen_format or _FORMATS.get(suffix, by_content)
+
+
+def _parts(folder: Path, *, any_name: bool = False) -> list[Path]:
+    """The Parquet files of a folder that holds one table and nothing else."""
+    any_name = any_name or _is_parquet(folder) or (folder / "_SUCCESS").exists() or (folder / "_metadata").exists()
+    if (folder / "_delta_log").exists():
+        raise bad_file(folder, "the parts of a Delta table can include deleted rows", "Export it as plain Parquet.")
+    parts = []
+    for entry in _entries(folder):
+        if entry.is_dir() and "=" in entry.name:
+            if not (inner := _parts(entry, any_name=True)) and _entries(entry):
+                return []
+            parts += inner
+        elif entry.is_file() and _is_parquet(entry) and (any_name or _PART.match(entry.name)):
+            parts.append(entry)
+        elif not entry.name.startswith("_"):
+            return []
+    return parts
+
+
+def _entries(folder: Path) -> list[Path]:
+    """The entries that are not hidden, with part.2 before part.10."""
+    try:
+        entries = [entry for entry in folder.iterdir() if not entry.name.startswith(".")]
+    except OSError as error:
+        raise bad_file(folder, f"cannot read the folder: {error.strerror}") from error
+    return sorted(entries, key=lambda entry: re.sub(r"\d+", lambda digits: digits[0].zfill(20), entry.name))
+
+
+def _is_parquet(path: Path) -> bool:
+    return _FORMATS.get(_plain_name(path).suffix.lower()) == "parquet"
+
+
+def _plain_name(path: Path) -> Path:
+    return Path(_COMPRESSION.sub("", path.name))

@@ -1,0 +1,126 @@
+"""Splits a JSON file into objects. The file has one object a line, an array of objects, or a sequence of them.
+
+Values stay JSON text, so numbers keep their digits and nested values are never rebuilt.
+"""
+
+import re
+from collections.abc import Iterator, Sequence
+from json import JSONDecodeError, JSONDecoder
+from typing import Final, NamedTuple
+
+import msgspec
+
+from exdbsql.shell.importing.files.text_file import BLOCK_SIZE, TextFile, bad_file, find_invalid, with_line_feeds
+
+Record = dict[str, msgspec.Raw]
+
+_decode_record: Final = msgspec.json.Decoder(Record).decode
+_skip_value: Final = JSONDecoder(parse_int=str, parse_float=str).raw_decode
+_TOKEN: Final = re.compile(r"\S")
+_WHOLE_LINE: Final = re.compile(r"\s*\{[^\r\n]*\}[ \t]*\n\s*\{")
+# An error this near the end of the buffer can be a token that the next block completes, such as a surrogate pair.
+_LONGEST_TOKEN: Final = 16
+
+
+class Batch(NamedTuple):
+    """Objects, and the line on which each starts."""
+
+    records: list[Record]
+    lines: Sequence[int]
+
+
+def read_batches(file: TextFile) -> Iterator[Batch]:
+    """Raises DataError for invalid JSON, and for a row that is not an object."""
+    has_lines = _WHOLE_LINE.match(next(file.blocks(whole_lines=False), ""))
+    for texts, lines in _lines(file) if has_lines else _Document(file).batches():
+        try:
+            records = list(map(_decode_record, texts))
+        except (msgspec.DecodeError, UnicodeError, RecursionError):
+            filled = [(text, line) for text, line in zip(texts, lines, strict=True) if text.strip()]
+            records, lines = [_record(file, *pair) for pair in filled], [line for _, line in filled]
+        if records:
+            yield Batch(records, lines)
+
+
+def _record(file: TextFile, text: str, line: int) -> Record:
+    if (at := find_invalid(text)) is not None:
+        raise file.invalid(f"{file.path}, line {line}, character {at + 1}", text[at])
+    try:
+        return _decode_record(text)
+    except msgspec.ValidationError:
+        raise bad_file(f"{file.path}, line {line}", 'a row must be a JSON object, such as {"id": 1}') from None
+    except (msgspec.DecodeError, RecursionError) as error:
+        hint = "JSON has no NaN or Infinity. Write null or a string." if re.search("NaN|Infinity", text) else None
+        problem = str(error).removeprefix("JSON is malformed: ")
+        raise bad_file(f"{file.path}, line {line}", f"invalid JSON: {problem}", hint) from None
+
+
+def _lines(file: TextFile) -> Iterator[tuple[list[str], Sequence[int]]]:
+    line = 1
+    for block in file.blocks():
+        texts = with_line_feeds(block).split("\n")[:-1]
+        yield texts, range(line, line := line + len(texts))
+
+
+class _Document:
+    """Finds the values of a file in which line ends have no meaning."""
+
+    def __init__(self, file: TextFile) -> None:
+        self._path, self._blocks = file.path, file.blocks(whole_lines=False)
+        self._text, self._at, self._line = "", 0, 1
+
+    def batches(self) -> Iterator[tuple[list[str], Sequence[int]]]:
+        texts, lines, size = [], [], 0
+        for line, text in self._values():
+            texts.append(text.replace("\n", " "))
+            lines.append(line)
+            if (size := size + len(text)) > BLOCK_SIZE:
+                yield texts, lines
+                texts, lines, size = [], [], 0
+        yield texts, lines
+
+    def _values(self) -> Iterator[tuple[int, str]]:
+        while self._peek():
+            if not self._accept("["):
+                yield self._value()
+            elif not self._accept("]"):
+                yield self._value()
+                while self._accept(","):
+                    yield self._value()
+                if not self._accept("]"):
+                    raise bad_file(f"{self._path}, line {self._line}", 'invalid JSON: expected "," or "]"')
+
+    def _value(self) -> tuple[int, str]:
+        self._peek()
+        while True:
+            try:
+                return self._line, self._take(_skip_value(self._text, self._at)[1])
+            except RecursionError:
+                raise bad_file(f"{self._path}, line {self._line}", "the value is nested too deeply") from None
+            except JSONDecodeError as error:
+                is_cut = error.pos + _LONGEST_TOKEN > len(self._text) or self._text[error.pos] == '"'
+                if not (is_cut and self._extend()):
+                    self._take(error.pos)
+                    raise bad_file(f"{self._path}, line {self._line}", f"invalid JSON: {error.msg}") from None
+
+    def _accept(self, sign: str) -> bool:
+        return self._peek() == sign and bool(self._take(self._at + 1))
+
+    def _peek(self) -> str:
+        while not (found := _TOKEN.search(self._text, self._at)):
+            if not self._extend():
+                return ""
+        self._take(found.start())
+        return found[0]
+
+    def _take(self, end: int) -> str:
+        text, self._at = self._text[self._at : end], end
+        self._line += text.count("\n")
+        return text
+
+    def _extend(self) -> bool:
+        """Doubles the unread text, so that a long value is parsed only a few times."""
+        rest = self._text[self._at :]
+        if more := "".join(next(self._blocks, "") for _ in range(len(rest) // BLOCK_SIZE + 1)):
+            self._text, self._at = rest + more, 0
+        return bool(more)

@@ -1,0 +1,135 @@
+"""Reads a Parquet file, or the parts of one table. Importing this module needs the extra ``arrow``."""
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import unquote
+
+from exdbsql.dbapi.arrow import data_columns
+from exdbsql.shell.importing.copy_text import NULL, escape
+from exdbsql.shell.importing.files.arrow_values import has_nanoseconds, sql_type, to_texts
+from exdbsql.shell.importing.files.fields import join_columns, to_fields
+from exdbsql.shell.importing.files.inference import Profile
+from exdbsql.shell.importing.files.reader import EmptyFile
+from exdbsql.shell.importing.files.spellings import IN_CSV, LOCAL_BOOLEAN
+from exdbsql.shell.importing.files.text_file import bad_file, open_bytes
+from exdbsql.shell.importing.steps import Chunk, Omission
+
+# isort: split
+import pyarrow as pa  # after `dbapi.arrow`, which explains a missing package
+import pyarrow.parquet as pq
+
+_BATCH_ROWS: Final = 4096
+_BUFFER_BYTES: Final = 1 << 16
+_NULL_PARTITION: Final = "__HIVE_DEFAULT_PARTITION__"
+_DASK_INDEX: Final = "__null_dask_index__"
+
+
+class ParquetFiles:
+    """A `Reader`. Folders named ``column=value`` between `root` and a part give further columns."""
+
+    def __init__(self, root: Path, parts: Sequence[Path]) -> None:
+        self._root = root
+        self._counts: dict[Path, int] = {}
+        schema = None
+        for part in parts:
+            with _open(part) as file:
+                self._counts[part] = file.metadata.num_rows
+                schema = _merged(schema, file.schema_arrow, part)
+        assert schema is not None
+        kept = set(data_columns(schema)) - {_DASK_INDEX}
+        self._indexes = [field.name for field in schema if field.name not in kept and sql_type(field.type) == "bigint"]
+        self._kinds = {field.name: field.type for field in schema if field.name not in self._indexes}
+        types = {name: sql_type(kind) for name, kind in self._kinds.items()}
+        types |= {name: found for name, found in self._partition_types().items() if name not in types}
+        if not types:
+            raise EmptyFile(f"{root}: the file has no columns")
+        self.names, self.types = list(types), list(types.values())
+        self.row_count = sum(self._counts.values())
+
+    def notes(self, types: Sequence[str]) -> Iterator[Omission]:
+        for name in self._indexes:
+            yield Omission(f'{self._root}, column "{name}"', "skipped, because it is a data frame's unnamed index")
+        for name, target in zip(self.names, types, strict=True):
+            can_round = "[ns" in str(self._kinds.get(name)) and target.startswith(("time", "interval"))
+            if can_round and self._has_nanoseconds(name):
+                reason = f"nanoseconds are rounded to microseconds; --type {name}=text keeps them"
+                yield Omission(f'{self._root}, column "{name}"', reason)
+
+    def read(self, types: Sequence[str]) -> Iterator[Chunk]:
+        for part in self._counts:
+            constants = self._partition(part)
+            for batch in _batches(part):
+                stored = set(batch.schema.names)
+                yield join_columns(
+                    _fields(part, batch, name, target) if name in stored else [constants.get(name, NULL)] * len(batch)
+                    for name, target in zip(self.names, types, strict=True)
+                )
+
+    def locate(self, row: int) -> str:
+        for part, count in self._counts.items():
+            if row <= count:
+                return f"{part}, row {row}"
+            row -= count
+        return str(self._root)
+
+    def _has_nanoseconds(self, name: str) -> bool:
+        batches = (batch for part in self._counts for batch in _batches(part, [name]))
+        return any(has_nanoseconds(column) for batch in batches for column in batch.columns)
+
+    def _partition(self, part: Path) -> dict[str, str]:
+        pairs = (folder.split("=", 1) for folder in part.relative_to(self._root).parts[:-1])
+        return {unquote(name): NULL if text == _NULL_PARTITION else escape(unquote(text)) for name, text in pairs}
+
+    def _partition_types(self) -> dict[str, str]:
+        standard = [spelling for spelling in IN_CSV if spelling.convention is None and spelling is not LOCAL_BOOLEAN]
+        profiles: dict[str, Profile] = {}
+        for part in self._counts:
+            for name, field in self._partition(part).items():
+                profiles.setdefault(name, Profile(standard)).add([field], 0)
+        return {name: profile.sql_type for name, profile in profiles.items()}
+
+
+@contextmanager
+def _open(path: Path) -> Iterator[Any]:
+    """Spark's INT96 timestamps are read as microseconds, because nanoseconds overflow after the year 2262."""
+    try:
+        with open_bytes(path) as file:
+            yield pq.ParquetFile(
+                file,
+                buffer_size=_BUFFER_BYTES,
+                pre_buffer=False,
+                coerce_int96_timestamp_unit="us",
+                page_checksum_verification=True,
+            )
+    except pa.ArrowException as error:
+        raise bad_file(path, f"cannot read the Parquet file: {error}") from error
+
+
+def _batches(path: Path, columns: list[str] | None = None) -> Iterator[Any]:
+    with _open(path) as file:
+        yield from file.iter_batches(_BATCH_ROWS, columns=columns, use_threads=False)
+
+
+def _fields(path: Path, batch: Any, name: str, target: str) -> list[str]:
+    try:
+        return to_fields(to_texts(batch.column(name), target))
+    except (pa.ArrowException, ValueError) as error:
+        raise bad_file(f'{path}, column "{name}"', f"cannot convert a value to {target}: {error}") from error
+
+
+def _merged(schema: Any, other: Any, part: Path) -> Any:
+    """Parts may lack columns or have narrower types, but an integer never becomes a float."""
+    if len(set(other.names)) < len(other.names):
+        raise bad_file(part, f'the file has several columns "{max(other.names, key=other.names.count)}"')
+    if schema is None or schema.equals(other):
+        return other
+    for name in set(schema.names) & set(other.names):
+        kinds = {schema.field(name).type, other.field(name).type} - {pa.null()}
+        if len(set(map(sql_type, kinds))) > 1 and not all(map(pa.types.is_signed_integer, kinds)):
+            problem = f"the type is {other.field(name).type}, but {schema.field(name).type} in earlier parts"
+            raise bad_file(
+                f'{part}, column "{name}"', problem, "Import the parts one by one, with --type and --append."
+            )
+    return pa.unify_schemas([schema, other], promote_options="permissive")

@@ -1,0 +1,93 @@
+"""Imports Parquet files, and the files that pandas and DuckDB write."""
+
+from datetime import date, datetime
+from decimal import Decimal
+from uuid import UUID
+
+import duckdb
+import pandas as pd
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+
+from exdbsql import DataError
+from imported_files import imported
+
+
+@pytest.mark.parametrize(
+    ("value", "kind", "sql_type", "stored"),
+    [
+        (2**64 - 1, pa.uint64(), "numeric(20,0)", str(2**64 - 1)),
+        (2**32 - 1, pa.uint32(), "bigint", str(2**32 - 1)),
+        (Decimal("1e-10"), pa.decimal256(50, 10), "numeric(50,10)", "0.0000000001"),
+        (0.1 + 0.2, pa.float64(), "double precision", "0.30000000000000004"),
+        (float("-inf"), pa.float32(), "real", "-Infinity"),
+        ("a\t\\N\n", pa.dictionary(pa.int8(), pa.string()), "text", "a\t\\N\n"),
+        (b"\0\xff", pa.binary(), "bytea", "\\x00ff"),
+        (None, pa.null(), "text", None),
+        (date(1, 2, 3), pa.date32(), "date", "0001-02-03"),
+        (1500, pa.time32("ms"), "time without time zone", "00:00:01.5"),
+        (-1500, pa.duration("ms"), "interval", "-00:00:01.5"),
+        (1000, pa.timestamp("ns", "Asia/Tokyo"), "timestamp with time zone", "1970-01-01 00:00:00.000001+00"),
+        (UUID(int=1).bytes, pa.uuid(), "uuid", str(UUID(int=1))),
+        (['a"', None, "NULL"], pa.list_(pa.string()), "text[]", '{"a\\"",NULL,"NULL"}'),
+        ([[1], [], None], pa.list_(pa.list_(pa.int8())), "jsonb", "[[1], [], null]"),
+        ({"a": Decimal("1.10")}, pa.struct({"a": pa.decimal128(3, 2)}), "jsonb", '{"a": 1.10}'),
+        ([(1, "x"), (2, None)], pa.map_(pa.int8(), pa.string()), "jsonb", '{"1": "x", "2": null}'),
+    ],
+)
+def test_a_parquet_column_keeps_its_values(tmp_path, value, kind, sql_type, stored):
+    pq.write_table(pa.table({"v": pa.array([value, None, value], kind)}), path := tmp_path / "a.parquet")
+    assert imported(path) == (["v"], [sql_type], [(stored,), (None,), (stored,)], "")
+
+
+def test_lost_nanoseconds_are_reported(tmp_path):
+    pq.write_table(pa.table({"v": pa.array([1999], pa.timestamp("ns"))}), path := tmp_path / "a.parquet")
+    found = imported(path)
+    assert found.rows == [("1970-01-01 00:00:00.000002",)]
+    assert "nanoseconds are rounded" in found.notes
+    assert imported(path, types={"v": "text"})[2:] == ([("1970-01-01 00:00:00.000001999",)], "")
+
+
+def test_a_late_timestamp_from_spark_does_not_overflow(tmp_path):
+    table = pa.table({"v": [datetime(9999, 12, 31)]})
+    pq.write_table(table, tmp_path / "part-00000-c000.snappy.parquet", use_deprecated_int96_timestamps=True)
+    (tmp_path / "_SUCCESS").touch()
+    assert imported(tmp_path).rows == [("9999-12-31 00:00:00",)]
+
+
+def test_partition_folders_become_columns(tmp_path):
+    table = pa.table({"v": [1, 2], "year": [2024, None], "code": ["01", "a/b"]})
+    pq.write_to_dataset(table, tmp_path, partition_cols=["year", "code"])
+    assert imported(tmp_path)[1:3] == (["bigint", "bigint", "text"], [("1", "2024", "01"), ("2", None, "a/b")])
+
+
+def test_parts_may_add_columns_but_not_change_types(tmp_path):
+    pq.write_table(pa.table({"a": [1]}), tmp_path / "part.2.parquet")
+    pq.write_table(pa.table({"b": ["x"], "a": [2]}), tmp_path / "part.10.parquet")
+    assert imported(tmp_path).rows == [("1", None), ("2", "x")]
+    pq.write_table(pa.table({"a": [0.5]}), tmp_path / "part.11.parquet")
+    with pytest.raises(DataError, match='part.11.parquet, column "a": the type is double'):
+        imported(tmp_path)
+
+
+def test_a_damaged_file_is_named(tmp_path):
+    (path := tmp_path / "a.parquet").write_bytes(b"PAR1 and no more")
+    with pytest.raises(DataError, match="a.parquet: cannot read the Parquet file"):
+        imported(path)
+
+
+@pytest.mark.parametrize("name", ["a.csv", "a.csv.gz", "a.json", "a.parquet"])
+def test_files_from_duckdb(tmp_path, name):
+    values = "1 a, '007' b, 1.25 c, true d, timestamp '2024-01-02 03:04:05' e, '' f, NULL g"
+    duckdb.connect().execute(f"COPY (SELECT {values}) TO '{tmp_path / name}'")
+    assert imported(tmp_path / name).rows == [("1", "007", "1.25", "true", "2024-01-02 03:04:05", "", None)]
+
+
+def test_files_from_pandas(tmp_path):
+    frame = pd.DataFrame({"a": [1.5, None], "b": pd.to_datetime(["2024-01-02", None], utc=True), "c": [True, False]})
+    frame.to_csv(tmp_path / "a.csv", index=False)
+    frame.to_json(tmp_path / "a.json", orient="records", date_format="iso")
+    frame.to_parquet(tmp_path / "a.parquet", index=True)
+    for path in tmp_path.iterdir():
+        assert imported(path).rows == [("1.5", "2024-01-02 00:00:00+00", "true"), (None, None, "false")]

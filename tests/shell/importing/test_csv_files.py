@@ -1,0 +1,223 @@
+"""The layout, encoding and types of imported CSV files, and folders of files."""
+
+import csv
+import gzip
+import io
+import random
+import re
+
+import pytest
+
+from exdbsql import DataError
+from exdbsql.shell.importing.files import text_file
+from exdbsql.shell.importing.files.source import open_source
+from exdbsql.shell.importing.steps import Options
+from imported_files import imported
+
+TIMESTAMP = "timestamp without time zone"
+
+
+@pytest.fixture
+def load(tmp_path):
+    def run(data, name="a.csv", **options):
+        (tmp_path / name).write_bytes(data.encode() if isinstance(data, str) else data)
+        return imported(tmp_path / name, **options)
+
+    return run
+
+
+def column(values):
+    return "id;v\n" + "".join(f"1;{value}\n" for value in values.split("|"))
+
+
+@pytest.mark.parametrize(
+    ("values", "sql_type", "stored"),
+    [
+        ("1|-2|0|1234567890123456789", "bigint", None),
+        ("1|9223372036854775808", "numeric", None),
+        ("0.10|12345678901234567890.123456789", "numeric", None),
+        ("1e-05|2", "numeric", "0.00001|2"),
+        ("1,50|1.234,5|1.000", "numeric", "1.50|1234.5|1000"),
+        ("1,234|1,234.5", "numeric", "1234|1234.5"),
+        ("1\u202f234,5", "numeric", "1234.5"),
+        ("1\u202f234", "numeric", "1234"),
+        ("\u22121,5", "numeric", "-1.5"),
+        ("4 Mar 2024 10:30", TIMESTAMP, "2024-03-04 10:30:00"),
+        ("TRUE|false", "boolean", "true|false"),
+        ("WAHR|FALSCH", "boolean", "true|false"),
+        ("2024-02-29|2000-02-29|0001-12-31", "date", None),
+        ("01.02.2024|13.02.24", "date", "2024-02-01|2024-02-13"),
+        ("1/2/2024|2/13/99", "date", "2024-01-02|1999-02-13"),
+        ("4-Mar-2024|March 5, 2024", "date", "2024-03-04|2024-03-05"),
+        ("2024-01-02|2024-01-02T03:04:05.5", TIMESTAMP, "2024-01-02 00:00:00|2024-01-02 03:04:05.5"),
+        ("1/13/2024 1:05 PM", TIMESTAMP, "2024-01-13 13:05:00"),
+        ("2024-01-02 03:04+02:00", "timestamp with time zone", "2024-01-02 01:04:00+00"),
+        ("09:30|12:00:01 AM", "time without time zone", "09:30:00|00:00:01"),
+        ("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11", "uuid", None),
+        *((values, "text", None) for values in ("1|007", "+4930123", "12E3", "1|NA", "١٢", "NO", "1.2.10", "\\N|\\.")),
+        *((values, "text", None) for values in ("192.168.100.200", "1900-02-29", "01:02:03.123456789", "1.5|1,5")),
+        ("2024-01-02 03:04Z|2024-01-02 03:04", "text", None),
+    ],
+)
+def test_a_column_keeps_its_values(load, values, sql_type, stored):
+    found = load(column(values))
+    assert (found.types[1], "|".join(value for _, value in found.rows)) == (sql_type, stored or values)
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        "a,b\n1,é\n2,y",
+        "A\tB\r\n1\té\r\n2\ty\r\n",
+        "a|b\r1|é\r2|y\r",
+        "sep=:\na:b\n1:é\n2:y\n",
+        '"a", "b"\n1, "é"\n2, y\n',
+        "Report;\n;\na;b\n1;é\n2;y\n;\n;\n",
+        "Report\na,b\n1,é\n\n2,y\n\n",
+        "a,b,,\n1,é,,\n2,y\n",
+        "a,b\n1,é,\n2,y,\n",
+        *("a,b\n1,é\n2,y\n".encode(name) for name in ("utf-8-sig", "utf-16", "utf-16-be", "utf-32", "cp1252")),
+        pytest.param(gzip.compress("a,b\n1,é\n2,y\n".encode()), id="gzip"),
+    ],
+)
+def test_layouts_give_the_same_table(load, data):
+    assert load(data)[:3] == (["a", "b"], ["bigint", "text"], [("1", "é"), ("2", "y")])
+
+
+@pytest.mark.parametrize(
+    ("encoding", "text"),
+    [
+        ("cp1252", "Größe 5 € à Besançon"),
+        ("cp1250", "Zażółć gęślą jaźń, właśnie że książka była dłuższa"),
+        ("cp1251", "Съешь ещё этих мягких французских булок да выпей чаю"),
+        ("cp932", "東京都の天気は晴れです。これは日本語の文章です"),
+    ],
+)
+def test_a_guessed_encoding_is_reported(load, encoding, text):
+    found = load(column(text).encode(encoding))
+    assert found.rows == [("1", text)]
+    assert f"{encoding} is a guess" in found.notes
+    assert load(column(text).encode(encoding), encoding=encoding).notes == ""
+
+
+@pytest.mark.parametrize(
+    ("data", "options", "message"),
+    [
+        ('a,b\n"x\r\ny",1\n\n2\n', {}, 'line 5, column "b": expected 2 fields, found 1'),
+        ("a,b\n1,2\n1,2,3\n", {}, "line 3, column 3: expected 2"),
+        ("a;b\n1;2\n1;2;3\n", {}, "line 3, column 3: expected 2"),
+        ('a,b\n"x\ny","z\n1,2\n', {}, "line 3, column 2: the quote is never closed"),
+        ('a,b\n1,"z\n2,"y"\n', {}, "line 2, column 2: the quote is not closed"),
+        (b"a,b\n1,\xc3\xa9\n2,\xff\n", {}, "line 3, column 2: invalid byte 0xff.*--encoding"),
+        ("a,b\n1,\0\n", {}, "line 2, column 2: invalid byte 0x00"),
+        (column("01/02/2024"), {}, 'line 2, column "v".*ambiguous.*--date-order'),
+        (column("01/02/2024|13/02/2024"), {"date_order": "mdy"}, 'line 3, column "v".*order mdy'),
+        (column("5|1,234"), {}, 'line 3, column "v".*"1,234".*--decimal'),
+        (column("1.234"), {}, "--decimal"),
+        (column("1,5"), {"decimal": "."}, 'line 2, column "v"'),
+        (column("1"), {"types": {"w": "text"}}, '"w", which does not exist'),
+        (column("1"), {"encoding": "x"}, '"x" does not exist'),
+        ("\n", {}, "the file is empty"),
+        (b"\x1f\x8b\x08", {}, "cannot read the file"),
+        (b"PK\x03\x04", {"name": "a.xlsx"}, "workbook.*as CSV"),
+    ],
+)
+def test_an_error_names_its_place_and_cause(load, data, options, message):
+    with pytest.raises(DataError) as caught:
+        load(data, **options)
+    assert re.search(message, f"{caught.value.message} {caught.value.hint}")
+
+
+@pytest.mark.parametrize(
+    ("value", "options", "stored"),
+    [
+        ("01/02/03", {"date_order": "dmy"}, "2003-02-01"),
+        ("01/02/03", {"date_order": "ymd"}, "2001-02-03"),
+        ("1,234", {"decimal": ","}, "1.234"),
+        ("1,234", {"decimal": "."}, "1234"),
+        ("1,234", {"types": {"t.v": "text"}}, "1,234"),
+        ("NA", {"null": "NA"}, None),
+        ('"NA"', {"null": "NA"}, "NA"),
+        ("\\N", {"null": "\\N"}, None),
+        ("01/02/2024", {"existing": "id int, v text"}, "01/02/2024"),
+        ("1,5", {"existing": "id int, v float8"}, "1.5"),
+        ("007", {"existing": "id int, v int"}, "7"),
+        ("7.0", {"existing": "id int, v int"}, "7"),
+    ],
+)
+def test_options_and_existing_types_decide(load, value, options, stored):
+    assert load(column(value), **options).rows == [("1", stored)]
+
+
+@pytest.mark.parametrize(
+    "data",
+    [
+        (
+            b'Orders 2024,,,,,\n,,,,,\nName,Zip,Price,Day,At,Paid\n"M\xc3\xbcller; ""Jo"",\nK\xc3\xb6ln",01234,"1,234.50",'
+            b"3/14/24,17:05,TRUE\nZo\xc3\xab,98765,-0.25,1/2/24,09:30,FALSE\n"
+        ),
+        (
+            b'Orders 2024;;;;;\n;;;;;\nName;Zip;Price;Day;At;Paid\n"M\xfcller; ""Jo"",\nK\xf6ln";01234;1.234,50;'
+            b"14.03.24;17:05;WAHR\nZo\xeb;98765;-0,25;02.01.24;09:30;FALSCH\n"
+        ),
+    ],
+    ids=["en_US", "de_DE"],
+)
+def test_a_sheet_as_libreoffice_saved_it(load, data):
+    assert load(data).rows == [
+        ('Müller; "Jo",\nKöln', "01234", "1234.50", "2024-03-14", "17:05:00", "true"),
+        ("Zoë", "98765", "-0.25", "2024-01-02", "09:30:00", "false"),
+    ]
+
+
+def test_other_columns_settle_an_ambiguous_one(load):
+    found = load("a;b;c;d\n1,234;1,5;01.02.2024;13.02.2024\n")
+    assert found.rows == [("1.234", "1.5", "2024-02-01", "2024-02-13")]
+    assert '"01.02.2024" is read as 2024-02-01' in found.notes
+
+
+def test_a_quoted_empty_field_is_null_only_in_a_typed_column(load):
+    assert load('a,b\n"",""\n,\n1,x\n').rows == [(None, ""), (None, None), ("1", "x")]
+
+
+def test_the_last_row_decides_the_type(load, monkeypatch):
+    monkeypatch.setattr(text_file, "BLOCK_SIZE", 64)
+    found = load("a,b\n" + "1,2\n" * 300 + "NA,2.5\n")
+    assert found.types == ["text", "numeric"]
+    assert 'line 302, column "a": the column is text, not bigint, because of "NA"' in found.notes
+
+
+def test_headers(load):
+    assert load(',A,a,"x\n""y",xmin\n1,2,3,4,5\n').columns == ["column1", "a", "a_2", 'x "y', "xmin_2"]
+    assert load("A,b\n", keep_case=True)[:3] == (["A", "b"], ["text", "text"], [])
+    assert load("land,2023,2024\nx,1,2\n").columns == ["land", "2023", "2024"]
+    assert load("1,x\n2,y\n").columns == load("a,b\n", header=False).columns == ["column1", "column2"]
+    assert load("1,x\n2,y\n", header=True).columns == ["1", "x"]
+
+
+@pytest.mark.parametrize("block_size", [1, 50, 1 << 17])
+def test_quoted_text_survives_any_block_boundary(load, monkeypatch, block_size):
+    monkeypatch.setattr(text_file, "BLOCK_SIZE", block_size)
+    draw = random.Random(block_size)
+    rows = [tuple("".join(draw.choices('\r\n\t",\\N é\ufeff', k=4)) for _ in "abc") for _ in range(300)]
+    rows.append(("x" * 200_000, "y\n" * 500, "z"))
+    text = io.StringIO()
+    csv.writer(text).writerows(["abc", *rows])
+    assert load(text.getvalue()).rows == rows
+
+
+def test_a_file_that_grows_between_the_passes_is_refused(tmp_path):
+    (path := tmp_path / "a.csv").write_text("a\n1\n")
+    with open_source(path, Options()) as plan, pytest.raises(DataError, match="changed during the import"):
+        path.write_text("a\n1\n2\n")
+        list(plan.tables[0].read(["bigint"]))
+
+
+def test_a_folder_has_a_table_for_each_data_file(tmp_path):
+    files = {"A.csv.gz": gzip.compress(b"a\n1\n"), "a.jsonl": b'{"a": 1}', "b.csv": b"", "c.md": b"x", "d.xlsx": b""}
+    for name, data in files.items():
+        (tmp_path / name).write_bytes(data)
+    with open_source(tmp_path, Options()) as plan:
+        assert [(table.name.name, table.row_count) for table in plan.tables] == [("a", 1), ("a_2", 1)]
+        skipped = {note.subject for note in plan.omissions if note.reason.startswith("skipped")}
+    assert skipped == {str(tmp_path / name) for name in ("b.csv", "c.md", "d.xlsx")}

@@ -1,0 +1,73 @@
+"""The keys, types and errors of imported JSON files."""
+
+import json
+
+import pytest
+
+from exdbsql import DataError
+from exdbsql.shell.importing.files import text_file
+from imported_files import imported
+
+
+@pytest.fixture
+def load(tmp_path):
+    def run(text, **options):
+        (tmp_path / "a.json").write_bytes(text.encode(errors="surrogateescape"))
+        return imported(tmp_path / "a.json", **options)
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("values", "sql_type", "stored"),
+    [
+        (["1", "null"], "bigint", ["1", None]),
+        (["0.10", "123456789012345678901234567890"], "numeric", None),
+        (["true", "false"], "boolean", None),
+        (['"1"', '"2"'], "text", ["1", "2"]),
+        (['"null"', '""', r'"\t\"\\N\ud83d\ude00"'], "text", ["null", "", '\t"\\N😀']),
+        (['"2024-01-02"', "null"], "date", ["2024-01-02", None]),
+        (['"2024-01-02"', '""'], "text", ["2024-01-02", ""]),
+        (['{"a": [0.12345678901234567890, "\\n"]}', "[]"], "jsonb", None),
+        (["1", '"1"'], "jsonb", None),
+    ],
+)
+def test_a_key_keeps_its_values(load, values, sql_type, stored):
+    found = load("".join(f'{{"v": {value} }}\n' for value in values))
+    assert (found.types, [value for (value,) in found.rows]) == ([sql_type], stored or values)
+
+
+def test_keys_vary(load):
+    found = load('{"a": 1}\r\n\r\n{"A": true, "a": "x"}\r\n{}')
+    assert (found.columns, found.rows) == (["a", "a_2"], [("1", None), ('"x"', "true"), (None, None)])
+    assert 'line 3, column "a": the column is jsonb' in found.notes
+
+
+@pytest.mark.parametrize("indent", [None, 2])
+def test_an_array_survives_any_block_boundary(load, monkeypatch, indent):
+    monkeypatch.setattr(text_file, "BLOCK_SIZE", 7)
+    rows = [{"a": -number - 0.5, "b": '😀]"' * number} for number in range(20)]
+    assert load(json.dumps(rows, indent=indent)).rows == [(str(row["a"]), row["b"]) for row in rows]
+
+
+def test_existing_types_decide(load):
+    text = '{"a": "x", "b": ["y,z", null], "c": 2.0, "d": "1,5", "e": "NA"}'
+    found = load(text, existing="a jsonb, b text[], c int, d numeric, e int", null="NA")
+    assert found.rows == [('"x"', '{"y,z",NULL}', "2", "1.5", None)]
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        ('{"a": 1}\n\n{"a": }\n', "line 3: invalid JSON"),
+        ('{"a": 1}\n{"a": NaN}\n', "line 2: invalid JSON"),
+        ('{"a": 1}\n{"a": "\\ud800 and more"}\n', "line 2: invalid JSON"),
+        ('{"a": "é"}\n{"a": "\udcff"}\n', "line 2, character 8: invalid byte 0xff"),
+        ('[\n{"a": 1},\n2]', "line 3: a row must be a JSON object"),
+        ('[\n{"a": 1}', 'line 2: invalid JSON: expected ","'),
+        ("[]", "the file is empty"),
+    ],
+)
+def test_an_error_names_its_line(load, text, message):
+    with pytest.raises(DataError, match=message):
+        load(text)
