@@ -106,15 +106,15 @@ def _ranks(tables: Collection[int], dependencies: Sequence[tuple[int, int]]) -> 
 @contextmanager
 def without_triggers(target: Target, names: Sequence[Name]) -> Iterator[None]:
     """Disables the tables' INSERT and TRUNCATE triggers, because the source's rows already have their effects."""
-    oids, enables = {target.oid(name) for name in names}, []
-    for oid, table, trigger, state in target.query(
-        "SELECT tgrelid, tgrelid::regclass::text, tgname, tgenabled::text FROM pg_trigger "
+    oids = {target.oid(name) for name in names}
+    rows = target.query(
+        "SELECT tgrelid, tgrelid::regclass::text, tgname, tgenabled = 'A' FROM pg_trigger "
         "WHERE NOT tgisinternal AND tgenabled IN ('O', 'A') AND tgtype::integer & (4 | 32) <> 0"
-    ):
-        if oid in oids:
-            target.query(f"ALTER TABLE {table} DISABLE TRIGGER {quote(trigger)}")
-            target.omissions.append(Omission(f'trigger "{trigger}" on {table}', "did not fire for the imported rows"))
-            enables.append(f"ALTER TABLE {table} ENABLE {'ALWAYS' if state == 'A' else ''} TRIGGER {quote(trigger)}")
+    )
+    triggers = [row[1:] for row in rows if row[0] in oids]
+    for table, trigger, _ in triggers:
+        target.query(f"ALTER TABLE {table} DISABLE TRIGGER {quote(trigger)}")
+        target.omissions.append(Omission(f'trigger "{trigger}" on {table}', "did not fire for the imported rows"))
     yield
-    for enable in enables:
-        target.query(enable)
+    for table, trigger, always in triggers:
+        target.query(f"ALTER TABLE {table} ENABLE {'ALWAYS' if always else ''} TRIGGER {quote(trigger)}")

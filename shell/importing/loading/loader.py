@@ -1,5 +1,6 @@
 """Runs a plan in one transaction, so that an error, an interrupt or a crash leaves the target as it was."""
 
+import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext
@@ -24,6 +25,7 @@ _SETTINGS: Final = (
     "statement_timeout = 0",
     "idle_in_transaction_session_timeout = 0",
 )
+_INPUT_SETTING: Final = re.compile(r"SET\s+(DateStyle|IntervalStyle|Time\s*Zone)\b", re.IGNORECASE)
 
 
 class Report(NamedTuple):
@@ -73,10 +75,15 @@ def _create(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
 
 def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
     steps: list[Table | Writes] = []
+    defined = []  # a dump with INSERTs has no step for the rows of an empty table
     for step in plan.steps():
         if not isinstance(step, Definition):
             steps.append(data_only.match_columns(target, step) if isinstance(step, Table) else step)
-    names, appends = _names(steps), if_exists == "append"
+        elif _INPUT_SETTING.match(step.sql):
+            target.require(step)
+        elif (item := created_object(step)) and item.kind == "table" and target.oid(item.name):
+            defined.append(item.name)
+    names, appends = list(dict.fromkeys([*_names(steps), *defined])), if_exists == "append"
     with nullcontext() if appends else data_only.without_triggers(target, names):
         if not appends:
             data_only.ensure_empty(target, names, truncate=if_exists == "replace")

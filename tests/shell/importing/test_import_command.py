@@ -1,0 +1,214 @@
+"""``exdbsql import`` loads all of a source or nothing, and overwrites only on request."""
+
+import gzip
+import os
+import shutil
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+import exdbsql
+from exdbsql.shell.cli import main
+from exdbsql.shell.importing.copy_text import encode_rows
+from exdbsql.shell.importing.loading.loader import load
+from exdbsql.shell.importing.loading.target import Target
+from exdbsql.shell.importing.postgresql.source import split_password
+from exdbsql.shell.importing.sources import detect_format
+from exdbsql.shell.importing.steps import Name, Plan, Table
+
+HEAD, END = "--\n-- PostgreSQL database dump\n", "\n-- PostgreSQL database dump complete\n"
+TABLE = "CREATE TABLE t (id serial PRIMARY KEY, n integer NOT NULL);\n"
+ROWS = "COPY t (id, n) FROM stdin;\n1\t10\n2\t20\n\\.\n"
+CYCLE = """CREATE TABLE hen (id serial PRIMARY KEY, egg integer);
+CREATE TABLE "Egg" ("henId" integer REFERENCES hen, id integer PRIMARY KEY);
+ALTER TABLE hen ADD FOREIGN KEY (egg) REFERENCES "Egg";"""
+TRIGGER = """CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN NEW.n = 0; RETURN NEW; END$$;
+CREATE TRIGGER zero BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION f();"""
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def command(*arguments, code=0, stdin=None):
+    result = CliRunner().invoke(main, ["import", *arguments], input=stdin, catch_exceptions=False)
+    assert result.exit_code == code, result.output
+    return result.output
+
+
+def run(script, *options, code=0):
+    Path("d.sql").write_text(HEAD + script + END, encoding="utf-8")
+    return command("d.sql", "db", *options, code=code)
+
+
+def query(*statements):
+    with closing(exdbsql.connect("./db")) as connection:
+        connection.autocommit = True
+        return [list(connection.session.execute(sql).rows or ()) for sql in statements][-1]
+
+
+def test_replace_brings_back_every_kind_of_object():
+    script = f"""CREATE SCHEMA s; CREATE TYPE s.e AS ENUM ('a'); CREATE TABLE s.u (e s.e); {TABLE}{ROWS}{TRIGGER}
+        CREATE FUNCTION g(a int[] DEFAULT ARRAY[1, 2]) RETURNS SETOF t LANGUAGE sql AS 'SELECT * FROM t';
+        CREATE VIEW v AS SELECT * FROM g(); INSERT INTO s.u VALUES ('a'); SELECT pg_catalog.setval('t_id_seq', 7, true);
+        SELECT lo_create('9'); BEGIN; SELECT lo_open('9', 131072); SELECT lowrite(0, 'ab'); SELECT lo_close(0); COMMIT;"""
+    assert "Imported 3 rows into 2 tables" in run(script, "--strict")
+    assert "--replace" in run(script, code=1)
+    run(script.replace("\t20", "\t30"), "--replace", "--strict")
+    assert query("SELECT sum(n), nextval('t_id_seq'), lo_get(9) FROM v") == [(40, 8, b"ab")]
+
+
+@pytest.mark.parametrize(("row", "column"), [("2\tx", "n"), ("1\t5", "id"), ("2\t\\N", "n")])
+def test_a_bad_row_is_located_and_the_old_table_stays(row, column):
+    run(TABLE + ROWS)
+    output = run(TABLE + "COMMIT;" + ROWS.replace("2\t20", row), "--replace", code=1)
+    assert f"d.sql, line 6, column {column}: " in output
+    assert query("SELECT sum(n) FROM t") == [(30,)]
+
+
+def test_an_interrupt_imports_nothing(monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(Target, "count", interrupt)
+    assert "nothing was imported" in run(TABLE + ROWS, code=130)
+    assert query("SELECT to_regclass('t')") == [(None,)]
+
+
+@pytest.mark.parametrize(
+    "setup",
+    [
+        TABLE + "CREATE VIEW mine AS SELECT * FROM t;",
+        TABLE + "CREATE TABLE mine (id integer REFERENCES t);",
+        "CREATE TABLE t (id integer) PARTITION BY LIST (id); CREATE TABLE mine PARTITION OF t DEFAULT;",
+    ],
+)
+def test_replace_does_not_cascade(setup):
+    run(setup)
+    assert "mine" in run(TABLE, "--replace", code=1)
+
+
+def test_a_dump_changes_no_other_table_and_no_file():
+    run(TABLE + ROWS)
+    output = run(
+        """DROP TABLE t; DELETE FROM t; ALTER TABLE t DROP n;\n\\! touch out
+        CREATE FUNCTION w() RETURNS int LANGUAGE plpgsql AS $$BEGIN COPY t TO 'out'; RETURN 1; END$$;
+        CREATE MATERIALIZED VIEW m AS SELECT w();"""
+    )
+    assert all(part in output for part in ("DELETE FROM t", "\\! touch out", "materialized view m"))
+    assert "only COPY ... FROM stdin" in run("COPY t TO 'out';", code=1)
+    assert "--data-only" in run("INSERT INTO t VALUES (3, 3);", code=1)
+    assert query("SELECT sum(n) FROM t") == [(30,)]
+    assert not Path("out").exists()
+
+
+def test_refused_definitions_are_listed_and_open_no_table():
+    query("CREATE ROLE reader")
+    script = f"""{TABLE}{ROWS}ALTER TABLE t ADD CHECK (n < 15); GRANT SELECT ON t TO reader;
+        ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY a ON t USING (true);
+        CREATE POLICY b ON t AS RESTRICTIVE USING (missing());"""
+    run(script, "--strict", code=1)
+    output = run(script)
+    assert "NOT VALID" in output
+    assert "hides all rows" in output
+    assert query("SET ROLE reader", "SELECT * FROM t") == []
+    run(TABLE + ROWS + "GRANT SELECT ON t TO reader;", "--replace")
+    assert query("SET ROLE reader", "SELECT * FROM t") == []
+
+
+def test_data_only_loads_a_cycle_and_checks_it():
+    run(CYCLE)
+    rows = "COPY egg (id, henid) FROM stdin;\n1\t5\n\\.\nCOPY hen (id, egg) FROM stdin;\n5\t1\n\\.\n"
+    for orphan in (rows.replace("1\t5", "1\t6"), rows.replace("5\t1", "5\t2")):
+        assert "foreign key" in run(orphan, "--data-only", code=1)
+    run(rows, "--data-only")
+    assert "--append" in run(rows, "--data-only", code=1)
+    run(rows.replace("5", "3"), "--data-only", "--replace")
+    assert query("""SELECT "henId", nextval('hen_id_seq') FROM "Egg" """) == [(3, 6)]
+    assert query("SELECT conname FROM pg_constraint WHERE condeferrable OR NOT convalidated") == []
+
+
+def test_triggers_fire_only_for_appended_rows():
+    run(TABLE + TRIGGER)
+    assert "did not fire" in run(ROWS, "--data-only")
+    run("INSERT INTO t (n) VALUES (30);", "--append")
+    assert query("SELECT * FROM t ORDER BY id") == [(1, 10), (2, 20), (3, 0)]
+
+
+def test_a_dry_run_prints_a_script_and_creates_nothing():
+    script = run(TABLE + ROWS + "VACUUM;", "--dry-run")
+    assert "--   VACUUM" in script
+    assert not Path("db").exists()
+    assert "0 rows into 1 table" in run(script, "--strict")
+
+
+def test_a_compressed_pipe():
+    packed = gzip.compress((HEAD + TABLE + ROWS + END).encode())
+    assert "cannot decompress" in command("-", "db", stdin=packed[:-9], code=1)
+    assert "standard input is incomplete" in command("-", "db", stdin=HEAD + TABLE + ROWS, code=1)
+    assert "2 rows" in command("-", "db", stdin=packed)
+
+
+def test_an_option_of_another_format_is_refused():
+    assert "--delimiter does not apply" in run(TABLE, "--delimiter", ";", code=1)
+
+
+def test_text_is_unchanged_and_the_count_is_compared():
+    rows = [("\ufeffa",), ("\\.",), ("\\N",), ("",), (None,), ("\t\r\né",)]
+    table = Table(Name(None, "t"), "CREATE TABLE t (a text)", ["a"], lambda _: encode_rows(rows), str, row_count=7)
+    with closing(exdbsql.connect()) as connection:
+        with pytest.raises(exdbsql.DataError, match="7 rows for t, but the table gained 6"):
+            load(connection, Plan(tables=[table]))
+        assert connection.execute("SELECT a FROM t").fetchall() == rows
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("PRAGMA foreign_keys=OFF;\nINSERT INTO t VALUES ('AUTO_INCREMENT');", "sqlite"),
+        ("/*M!999999\\- enable the sandbox mode */\n", "mysql"),
+        ("CREATE TABLE `t` (a int) ENGINE=InnoDB;", "mysql"),
+        (HEAD + "\\restrict a\n", "postgresql"),
+        ("begin,set\n1,AUTO_INCREMENT\n", "files"),
+    ],
+)
+def test_detection(text, expected):
+    Path("source").write_text(text, encoding="utf-8")
+    assert detect_format(Path("source")) == expected
+
+
+@pytest.mark.parametrize(
+    ("url", "address", "password"),
+    [
+        ("u:a%2F?b@h:1/d", "u@h:1/d", "a/?b"),
+        ("u@h/d?password=a+b&sslmode=require", "u@h/d?sslmode=require", "a+b"),
+        ("h:1/d?user=a@b", "h:1/d?user=a@b", ""),
+    ],
+)
+def test_the_password_leaves_the_url(url, address, password):
+    assert split_password(f"postgresql://{url}") == (f"postgresql://{address}", password)
+
+
+@pytest.mark.skipif(os.name != "posix", reason="needs a shell script")
+def test_pg_dump_is_missing_or_fails_midway(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    url = f"postgresql://u:secret@/d?host={tmp_path}"
+    assert "pg_dump is not in PATH" in command(url, "db", code=1)
+    script = f'#!/bin/sh\necho "{TABLE}COPY t FROM stdin;"; echo "version mismatch ${{#PGPASSWORD}} $*" >&2; exit 1'
+    Path("pg_dump").write_text(script, encoding="utf-8")
+    Path("pg_dump").chmod(0o700)
+    output = command(url, "db", code=1)
+    assert "version mismatch 6" in output
+    assert "secret" not in output
+    assert not Path("db").exists()
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("pg_dump"), reason="needs pg_dump")
+def test_through_a_server_and_pg_dump(exdbsql_url):
+    command("-", exdbsql_url, stdin=HEAD + TABLE + ROWS + TRIGGER + END)
+    command(exdbsql_url, "db", "--strict")
+    assert query("SELECT sum(n) FROM t") == [(30,)]
