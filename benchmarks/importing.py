@@ -56,7 +56,10 @@ def write_data_files(folder: Path, count: int) -> None:
 
 
 def write_databases(folder: Path, count: int) -> None:
-    with closing(sqlite3.connect(folder / "sale.db")) as db, (folder / "sqlite.sql").open("w", encoding="utf-8") as file:
+    with (
+        closing(sqlite3.connect(folder / "sale.db")) as db,
+        (folder / "sqlite.sql").open("w", encoding="utf-8") as file,
+    ):
         db.execute(CREATE)
         db.executemany("INSERT INTO sale VALUES (?, ?, ?, ?, ?)", sales(count))
         db.commit()
@@ -89,7 +92,10 @@ def compare(url: str, small: Path, large: Path, options: argparse.Namespace) -> 
     copy = f"\\copy sale FROM '{large.with_name('sale.csv')}' (FORMAT csv, HEADER)"
     _, small_peak = load(url, options.rows // 10, "import", small, url)
     runs = [
-        (*load(url, options.rows, "import", large, url), load(url, options.rows, "shell", url, "-c", ddl, "-c", copy)[0])
+        (
+            *load(url, options.rows, "import", large, url),
+            load(url, options.rows, "shell", url, "-c", ddl, "-c", copy)[0],
+        )
         for _ in range(options.rounds)
     ]
     rate, peak, copy_rate = map(median, zip(*runs, strict=True))

@@ -24,10 +24,12 @@ _DATABASE_OPTIONS: Final = {
     "mysql": ("keep_case", "types", "encoding"),
     "postgresql": ("keep_case", "encoding"),
 }
-_TEXT_OPTIONS: Final = ("delimiter", "header", "null", "decimal")
-_FOREIGN_OPTIONS: Final = {"jsonl": _TEXT_OPTIONS, "parquet": (*_TEXT_OPTIONS, "encoding", "date_order")}
+_FOREIGN_OPTIONS: Final = {
+    "jsonl": ("delimiter", "header"),
+    "parquet": ("delimiter", "header", "null", "decimal", "encoding", "date_order"),
+}
 _SCRIPT: Final = re.compile(
-    r"(?:\s|--[^\n]*|/\*(?!M?!).*?\*/)*+(?:/\*M?!|\\\w|PRAGMA \w+ ?=|(?:BEGIN|START)(?: TRANSACTION)?;|SET \S+ ?="
+    r"(?>\s|--[^\n]*|/\*(?!M?!).*?\*/)*+(?:/\*M?!|\\\w|PRAGMA \w+ ?=|(?:BEGIN|START)(?: TRANSACTION)?;|SET \S+ ?="
     r"|SET NAMES |INSERT INTO |(?:CREATE|DROP) (?:TABLE|DATABASE|SCHEMA|EXTENSION|TYPE|SEQUENCE) )",
     re.IGNORECASE | re.DOTALL,
 )

@@ -8,7 +8,6 @@ from typing import Final, Literal, NamedTuple
 
 from exdbsql import Connection
 from exdbsql.schema.errors import DataError
-from exdbsql.session.session import Session
 from exdbsql.shell.importing.loading import data_only, existing
 from exdbsql.shell.importing.loading.sequences import advance_sequences, positions
 from exdbsql.shell.importing.loading.target import Target
@@ -37,13 +36,14 @@ class Report(NamedTuple):
 
 def definitions(plan: Plan) -> Iterator[Definition]:
     """Yields the statements that an import runs in an empty database, apart from the data."""
+    yield from (Definition(f"large object {oid}", f"SELECT lo_create({oid})") for oid in plan.large_objects)
     yield from (step for step in plan.steps() if isinstance(step, Definition))
     yield from positions(plan)
 
 
 def load(connection: Connection, plan: Plan, *, if_exists: IfExists = "refuse", only_data: bool = False) -> Report:
     """Begins a transaction, and loads the plan. The caller commits."""
-    if isinstance(connection.session, Session):
+    if hasattr(connection.session, "may_use_files"):  # an embedded session
         connection.session.may_use_files = False  # a dump's functions run in this session
     connection.autocommit = True
     target = Target(connection)

@@ -79,6 +79,9 @@ class Target:
         error = self.attempt(definition.sql)
         if error is None or error.sqlstate == states.DUPLICATE_SCHEMA:
             return
+        if error.sqlstate == states.UNDEFINED_OBJECT and error.message.startswith("role ") and _names_role(definition):
+            self.omissions.append(Omission("owners and grants", error.message))
+            return
         reason = error.message + (f" ({error.detail.rstrip('.')})" if error.detail else "")
         is_violated = error.sqlstate in (states.FOREIGN_KEY_VIOLATION, states.CHECK_VIOLATION)
         if is_violated and self.attempt(f"{definition.sql} NOT VALID") is None:
@@ -115,6 +118,11 @@ class Target:
             if notice.startswith("WARNING:"):
                 self.omissions.append(Omission("warning", notice.removeprefix("WARNING:").strip().partition("\n")[0]))
         return result.rowcount
+
+
+def _names_role(definition: Definition) -> bool:
+    """Whether the statement sets an owner or grants. A dump has one for each object, so they share an omission."""
+    return re.match(r"GRANT |ALTER .* OWNER TO ", definition.sql) is not None
 
 
 def _locate(error: Error, table: Table) -> None:

@@ -212,3 +212,9 @@ def test_through_a_server_and_pg_dump(exdbsql_url):
     command("-", exdbsql_url, stdin=HEAD + TABLE + ROWS + TRIGGER + END)
     command(exdbsql_url, "db", "--strict")
     assert query("SELECT sum(n) FROM t") == [(30,)]
+
+
+def test_a_file_without_a_header_is_appended_by_position():
+    run(TABLE + ROWS)
+    command("-", "db", "--append", "--table", "t", "--no-header", stdin="7,70\n")
+    assert query("SELECT n, nextval('t_id_seq') FROM t WHERE id = 7") == [(70, 8)]
