@@ -9,6 +9,7 @@ import io
 import shlex
 import sys
 from importlib.metadata import version
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -33,10 +34,15 @@ def main() -> None:
             stream.reconfigure(encoding="utf-8", errors=stream.errors)
 
 
-class _OrderedCommand(click.Command):
-    """Records the order of ``-c`` and ``-f``, which click loses when it groups values by option."""
+class _ShellCommand(click.Command):
+    """Records the order of ``-c`` and ``-f``, which click loses when it groups values by option.
+
+    ``-h`` without a host means ``--help``.
+    """
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        if any(word == "-h" and following.startswith("-") for word, following in pairwise([*args, "-"])):
+            args = ["--help"]
         _, _, given = self.make_parser(ctx).parse_args(list(args))
         ctx.meta["order"] = tuple(option.name for option in given if option.name in ("commands", "files"))
         return super().parse_args(ctx, args)
@@ -150,8 +156,12 @@ def _serve_node(config: Path, *, until_eof: bool = False) -> None:
     or_exit(lambda: run_node(load_config(config), until_eof=until_eof))
 
 
-@main.command(cls=_OrderedCommand)
+@main.command(cls=_ShellCommand)
 @click.argument("target", required=False)
+@click.option("-h", "--host", metavar="HOST", help="The server's host. TARGET then names a database, as in psql.")
+@click.option("-p", "--port", metavar="N", help="The server's port.  [default: 5500]")
+@click.option("-U", "--username", metavar="ROLE", help="The role to log in as.")
+@click.option("-d", "--dbname", metavar="NAME", help="The database on the server.")
 @click.option(
     "-c", "--command", "commands", multiple=True, metavar="SQL", help="Run SQL or a \\command and exit; repeatable."
 )
@@ -177,6 +187,10 @@ def _serve_node(config: Path, *, until_eof: bool = False) -> None:
 @click.option("--readonly", is_flag=True, help="Refuse every statement that may write.")
 def shell(
     target: str | None,
+    host: str | None,
+    port: str | None,
+    username: str | None,
+    dbname: str | None,
     commands: tuple[str, ...],
     files: tuple[str, ...],
     on_error: str,
@@ -194,7 +208,10 @@ def shell(
     Exit codes: 0 done, 1 a statement failed, 2 no connection, 3 a script stopped at an error.
     """
     from exdbsql.shell.app import ShellOptions, run_shell
+    from exdbsql.shell.connection.targets import server_url
 
+    if (host, port, username, dbname) != (None, None, None, None):
+        target = or_exit(lambda: server_url(target, host, port, username, dbname), code=2)
     for variable in variables:
         if "=" not in variable or not variable.partition("=")[0].isidentifier():
             raise click.BadParameter(f'"{variable}" is not of the form NAME=VALUE', param_hint="--set")

@@ -1,10 +1,11 @@
 """Dispatches input: shell commands to their functions, and SQL to the database."""
 
 from collections.abc import Sequence
+from itertools import pairwise
 
 from exdbsql.schema.base.statements import outside_bodies, split_statements
 from exdbsql.schema.errors import Error
-from exdbsql.shell.commands import registry
+from exdbsql.shell.commands import conditionals, registry
 from exdbsql.shell.commands.registry import Command, Invocation
 from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
 from exdbsql.shell.connection.words import command_place
@@ -24,20 +25,35 @@ class Dispatcher:
         Raises:
             QuitRequest: the user wants to leave.
         """
-        invocation = registry.parse(text)
-        if invocation is not None:
-            return self._run_command(context, invocation, where)
-        place = command_place(text)
-        behind = None if place is None else registry.parse(text[place:])
-        if behind is None:
+        worst = Outcome.DONE
+        for number, part in enumerate(_split_at_conditionals(text)):
+            outcome = self._run_part(context, context.take_unfinished() + part if number else part, where)
+            if outcome is Outcome.FAILED and (context.interactive or not context.stop_on_error):
+                worst = outcome
+            elif outcome is not Outcome.DONE:
+                return outcome
+        return worst
+
+    def _run_part(self, context: Context, text: str, where: str) -> Outcome:
+        place = 0 if registry.parse(text) else command_place(text)
+        invocation = None if place is None else registry.parse(text[place:])
+        is_conditional = invocation is not None and invocation.name in conditionals.NAMES
+        if context.is_skipping and not is_conditional:
+            if context.interactive:
+                context.output.complain("Input ignored; use \\endif or Ctrl-C to leave the \\if block.")
+            return Outcome.DONE
+        if invocation is None:
             return executor.run_sql(context, text, where)
-        statement, unfinished = text[:place], ""
-        if not self._takes_statement(behind):
-            end = max((token.end for token in outside_bodies(statement) if token.is_symbol(";")), default=0)
-            statement, unfinished = statement[:end], statement[end:]
-        outcome = self._run_command(context, behind, where, statement)
-        if not executor.is_blank(unfinished):
-            context.unfinished = unfinished.strip() + "\n"
+        statement, unfinished = "" if context.is_skipping else text[:place], ""
+        if not self._takes_statement(invocation):
+            statement, unfinished = _split_unfinished(statement)
+        if is_conditional:  # it runs even after a failed statement, which keeps the blocks balanced
+            before = executor.run_sql(context, statement, where)
+            context.unfinished = unfinished
+            outcome = self._run_command(context, invocation, where)
+            return outcome if before is Outcome.DONE else before
+        outcome = self._run_command(context, invocation, where, statement)
+        context.unfinished = unfinished or context.unfinished
         return outcome
 
     def _takes_statement(self, invocation: Invocation) -> bool:
@@ -70,6 +86,26 @@ class Dispatcher:
             executor.report(context, error, "", where)
             return Outcome.FAILED
         return outcome or Outcome.DONE
+
+
+def _split_unfinished(text: str) -> tuple[str, str]:
+    """The complete statements, and the start of the next one."""
+    end = max((token.end for token in outside_bodies(text) if token.is_symbol(";")), default=0)
+    return text[:end], "" if executor.is_blank(text[end:]) else text[end:].strip() + "\n"
+
+
+def _split_at_conditionals(text: str) -> list[str]:
+    """Separate the commands of a line such as ``\\if :done \\q \\endif``. Other lines have only one command."""
+    cuts, names, place = [], set(), command_place(text)
+    while place is not None:
+        name = text[place + 1 :].split(maxsplit=1)[0]
+        cuts.append(place)
+        names.add(name)
+        distance = None if name in ("!", "copy") else command_place(text[place + 1 :])
+        place = None if distance is None else place + 1 + distance
+    if names.isdisjoint(conditionals.NAMES):
+        return [text]
+    return [text[start:end] for start, end in pairwise([0, *cuts[1:], len(text)])]
 
 
 def _take_statement(context: Context, command: Command, text: str, where: str) -> Outcome:

@@ -1,6 +1,7 @@
 """Commands that read and write files: scripts, output, the editor, the history."""
 
 import os
+import subprocess
 from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
@@ -11,7 +12,7 @@ import click
 from exdbsql.commands.copy.replaced_file import replacing
 from exdbsql.dbapi.connection import Connection
 from exdbsql.shell.commands.registry import Command
-from exdbsql.shell.commands.variables import unquote
+from exdbsql.shell.commands.variables import assign, unquote
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 from exdbsql.shell.execution.copying import copy_with_file, opened_file
@@ -63,19 +64,33 @@ def dump(context: Context, argument: str) -> None:
         context.output.complain(f"WARNING: {warning}")
 
 
-def edit(context: Context, argument: str) -> Outcome:
-    """``\\e [FILE]``: what the editor leaves is shown and run."""
-    if not context.interactive:
-        raise CommandError("\\e needs a terminal")
+def run_program(context: Context, argument: str) -> None:
+    """``\\! [COMMAND]``. As in psql, a failing command only sets variables."""
     try:
-        if argument:
-            click.edit(filename=argument)
-            text: str | None = Path(argument).read_text(encoding="utf-8-sig")
-        else:
-            text = click.edit(context.last_statement, extension=".sql")
+        status = subprocess.call(argument or os.environ.get("SHELL") or "/bin/sh", shell=True)
+    except ValueError as error:
+        raise CommandError(f"invalid command: {error}") from error
+    assign(context, "SHELL_ERROR", "true" if status else "false")
+    assign(context, "SHELL_EXIT_CODE", str(status if status >= 0 else 128 - status))
+
+
+def edited_text(context: Context, command: str, text: str, path: str = "") -> str:
+    """Edit the file at `path`, or else `text`. Returns "" if `text` was not saved."""
+    if not context.interactive:
+        raise CommandError(f"\\{command} needs a terminal")
+    try:
+        if not path:
+            return click.edit(text, extension=".sql") or ""
+        click.edit(filename=path)
+        return Path(path).read_text(encoding="utf-8-sig")
     except (OSError, UnicodeDecodeError, click.ClickException) as error:
         raise CommandError(f"could not edit the text: {error}") from error
-    if text is None or executor.is_blank(text):
+
+
+def edit(context: Context, argument: str) -> Outcome:
+    """``\\e [FILE]``: the edited text is shown and run."""
+    text = edited_text(context, "e", context.last_statement, argument)
+    if executor.is_blank(text):
         return Outcome.DONE
     context.output.say(text.rstrip())
     return executor.run_sql(context, text)
@@ -130,5 +145,6 @@ def commands(run_file: Callable[[Context, str], Outcome]) -> tuple[Command, ...]
         ),
         Command("dump", "[FILE]", "write the database as a SQL script", _GROUP, dump, completes="file"),
         Command("e", "[FILE]", "edit the last statement, or a file, then run it", _GROUP, edit, ("edit",), "file"),
+        Command("!", "[COMMAND]", "run a system command, or start a system shell", _GROUP, run_program),
         Command("s", "[FILE]", "show the history, or save it", _GROUP, history, ("history",), "file"),
     )

@@ -2,9 +2,13 @@
 
 import time
 
+from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.passwords import make_verifier
 from exdbsql.shell.commands.registry import Command
+from exdbsql.shell.commands.variables import expanded
 from exdbsql.shell.connection.link import CannotConnectError
 from exdbsql.shell.connection.switching import open_link
+from exdbsql.shell.connection.targets import read_password
 from exdbsql.shell.execution import executor, sql_help
 from exdbsql.shell.execution.context import CommandError, Context, Outcome, QuitRequest
 from exdbsql.shell.render.local_result import columns
@@ -66,6 +70,21 @@ def connect(context: Context, argument: str) -> None:
     context.link = new
     context.catalog.refresh(new)
     connection_info(context, "")
+
+
+def change_password(context: Context, argument: str) -> None:
+    """``\\password [ROLE]``: only the verifier is sent, so the password reaches no log."""
+    role = _role_name(expanded(context, argument)) or str(context.link.execute("SELECT current_user").rows[0][0])
+    password = read_password(f'Enter new password for user "{role}": ')
+    if not password:
+        raise CommandError("the password is unchanged: \\password needs a terminal and a password that is not empty")
+    if read_password("Enter it again: ") != password:
+        raise CommandError("the passwords do not match")
+    executor.execute(context, f"ALTER ROLE {quote_name(role)} PASSWORD {quote_text(make_verifier(password))}")
+
+
+def _role_name(text: str) -> str:
+    return text[1:-1].replace('""', '"') if text.startswith('"') and text.endswith('"') else text.lower()
 
 
 def verbose_error(context: Context, argument: str) -> None:
@@ -142,6 +161,7 @@ COMMANDS = (
         completes="node",
     ),
     Command("conninfo", "", "show the connection and the transaction state", _GROUP, connection_info),
+    Command("password", "[ROLE]", "change a password", _GROUP, change_password),
     Command("l", "", "list the databases", _GROUP, databases, ("databases",)),
     Command("errverbose", "", "show the last error in full", _GROUP, verbose_error),
     Command("g", "", "run the current statement, or repeat the last one", _GROUP, again, behind="runs"),

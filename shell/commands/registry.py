@@ -75,6 +75,8 @@ def parse(text: str) -> Invocation | None:
     if not (line.startswith("\\") or (line.startswith(".") and line[1:2].isalpha())):
         return None
     name, argument, *_ = *re.split(r"[ \t]", line[1:], maxsplit=1), ""
+    if name == "!":  # the semicolon belongs to the system command
+        return Invocation(name, argument.strip())
     if not argument:
         name = name.rstrip(";") or name
     return Invocation(name, argument.strip().removesuffix(";").rstrip())

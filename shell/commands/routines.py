@@ -60,12 +60,17 @@ def _type_name(kind: object) -> str:
     return str(getattr(kind, "name", kind))
 
 
+def routine_definition(context: Context, name: str) -> str:
+    """The CREATE OR REPLACE statement of ``NAME[(TYPES)]``."""
+    query = f"SELECT pg_get_functiondef(CAST(:name AS {'regprocedure' if name.endswith(')') else 'regproc'}))"
+    return str(context.link.execute(query, {"name": name}).rows[0][0]).rstrip("\n")
+
+
 def show_routine(context: Context, name: str, *, numbered: bool = False) -> None:
     """``\\sf[+] NAME[(TYPES)]``. Lines are numbered as in error messages, from the start of the body."""
     if not name:
         raise CommandError("\\sf takes the name of a function or procedure")
-    query = f"SELECT pg_get_functiondef(CAST(:name AS {'regprocedure' if name.endswith(')') else 'regproc'}))"
-    lines = str(context.link.execute(query, {"name": name}).rows[0][0]).rstrip("\n").split("\n")
+    lines = routine_definition(context, name).split("\n")
     if numbered:
         start = next(at for at, line in enumerate(lines) if _BODY_START.match(line))
         lines = [f"{at - start + 1 if at >= start else '':<7} {line}" for at, line in enumerate(lines)]

@@ -48,6 +48,8 @@ def inputs(lines: Iterable[str], unfinished: Callable[[], str] = str) -> Iterato
                 continue
             if line.lstrip().startswith("\\") or (line.startswith(".") and registry.parse(line) is not None):
                 yield ScriptInput(line, counted.number)
+                if kept := unfinished():
+                    gathered, unscanned = [kept], [kept]
                 continue
             started = counted.number
         gathered.append(line)
@@ -98,7 +100,8 @@ def run_lines(
     Raises:
         QuitRequest: the script wants to leave the shell.
     """
-    before, source = (context.script, context.data), Lines(lines, name)
+    before, source = (context.script, context.data, context.conditionals), Lines(lines, name)
+    context.conditionals = []
     context.script, context.data = source, source if data is None else Lines(data)
     try:
         return _run_inputs(context, source, name, run)
@@ -106,7 +109,7 @@ def run_lines(
         report(context, error, "")
         return Outcome.UNREADABLE
     finally:
-        context.script, context.data = before
+        context.script, context.data, context.conditionals = before
         context.unfinished = ""
 
 
@@ -120,6 +123,10 @@ def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
                 continue
         if outcome is not Outcome.DONE:
             return outcome
+    if context.conditionals:
+        where = f"{name}:{lines.number}: " if name else ""
+        report(context, CommandError("the script ends without closing \\endif"), "", where)
+        return Outcome.FAILED
     return result
 
 

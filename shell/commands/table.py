@@ -2,7 +2,17 @@
 
 from collections.abc import Callable
 
-from exdbsql.shell.commands import cluster, describe, display, files, general, routines, variables
+from exdbsql.shell.commands import (
+    cluster,
+    conditionals,
+    definitions,
+    describe,
+    display,
+    files,
+    general,
+    routines,
+    variables,
+)
 from exdbsql.shell.commands.registry import Command, help_text
 from exdbsql.shell.execution.context import Context, Outcome
 
@@ -24,9 +34,11 @@ def all_commands(run_file: Callable[[Context, str], Outcome], extra: tuple[Comma
         *general.COMMANDS,
         *describe.COMMANDS,
         *routines.COMMANDS,
+        *definitions.COMMANDS,
         *cluster.COMMANDS,
         *display.COMMANDS,
         *variables.COMMANDS,
+        *conditionals.COMMANDS,
         *files.commands(run_file),
         *extra,
     )

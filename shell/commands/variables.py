@@ -23,7 +23,7 @@ def set_variable(context: Context, argument: str) -> None:
         return
     _check_name(name)
     value = value.strip()
-    assign(context, name, _expanded(context, value), is_text=value != unquote(value))
+    assign(context, name, expanded(context, value), is_text=value != unquote(value))
 
 
 def assign(context: Context, name: str, text: str, *, is_text: bool = False) -> None:
@@ -43,7 +43,7 @@ def unset_variable(context: Context, argument: str) -> None:
 
 def echo(context: Context, argument: str) -> None:
     """``\\echo TEXT``"""
-    context.output.line(_expanded(context, argument))
+    context.output.line(expanded(context, argument))
 
 
 def store_row(context: Context, argument: str) -> None:
@@ -96,7 +96,8 @@ def _remove(context: Context, name: str) -> None:
     context.settings.variable_texts.pop(name, None)
 
 
-def _expanded(context: Context, argument: str) -> str:
+def expanded(context: Context, argument: str) -> str:
+    """An argument without its quotes, or with its variables replaced."""
     plain = unquote(argument)
     return plain if plain != argument else interpolate(argument, context.settings.variable_texts, plain=True)
 

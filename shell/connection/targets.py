@@ -15,10 +15,18 @@ import os
 import sys
 import warnings
 from collections.abc import Iterator
-from urllib.parse import quote, urlsplit
+from dataclasses import replace
+from urllib.parse import quote, urlencode, urlsplit
 
 import exdbsql
-from exdbsql.common.address import DEFAULT_SQL_PORT, is_remote_target, parse_address, parse_target
+from exdbsql.common.address import (
+    DEFAULT_SQL_PORT,
+    Address,
+    is_remote_target,
+    paired_addresses,
+    parse_address,
+    parse_target,
+)
 from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.shell.connection.database import Connection
@@ -43,6 +51,27 @@ def link_to(target: str | None, *, read_only: bool = False) -> Link:
         return _remote_link(str(parsed), parsed.url, read_only)
     address = parse_address(target, default_port=DEFAULT_SQL_PORT)
     return _remote_link(str(address), f"exdb://{address}/", read_only)
+
+
+def server_url(target: str | None, host: str | None, port: str | None, user: str | None, database: str | None) -> str:
+    """The URL for psql's options, which override the parts of `target`. Raises InterfaceError."""
+    if target is None and database and is_remote_target(database):
+        target, database = database, None
+    elif host and target and not is_remote_target(target):
+        target, database = None, database or target
+    if target is not None and (target == MEMORY or _is_path(target) or target.startswith("exdb:///")):
+        raise InterfaceError(f"--host, --port, --username and --dbname apply only to a server, not to {target}")
+    if target is None:
+        query = {"host": host, "port": port or os.environ.get("PGPORT") or DEFAULT_SQL_PORT}
+        target = f"postgresql://?{urlencode({name: value for name, value in query.items() if value})}"
+    elif not is_remote_target(target):
+        target = f"postgresql://{parse_address(target, default_port=DEFAULT_SQL_PORT)}"
+    given = parse_target(target)
+    known = [address for address in given.addresses if isinstance(address, Address)]
+    addresses = paired_addresses(
+        host or ",".join(one.host for one in known), port or ",".join(str(one.port) for one in known)
+    )
+    return replace(given, addresses=addresses, user=user or given.user, database=database or given.database).url
 
 
 def link_to_database(current: Link, name: str, *, read_only: bool) -> Link:
@@ -94,7 +123,7 @@ def _remote_link(shown: str, url: str, read_only: bool) -> Link:
     def ask_password() -> bool:
         nonlocal url
         user = parse_target(url).user or SUPERUSER
-        password = _prompt(f"Password for user {user}: ")
+        password = read_password(f"Password for user {user}: ")
         if password:
             parts = urlsplit(url)
             login = f"{quote(user, safe='')}:{quote(password, safe='')}"
@@ -104,7 +133,7 @@ def _remote_link(shown: str, url: str, read_only: bool) -> Link:
     return Link(shown, lambda: _connect(url, read_only), embedded=False, ask_password=ask_password, url=lambda: url)
 
 
-def _prompt(text: str) -> str:
+def read_password(text: str) -> str:
     """Read a password from the terminal, never from a script on standard input. Returns "" without a terminal."""
     if not (sys.stdin.isatty() or sys.stderr.isatty()):
         return ""

@@ -66,7 +66,7 @@ def command_place(text: str) -> int | None:
     if "\\" not in text:
         return None
     ends = (token.end for token in outside_bodies(text) if token.is_symbol("\\"))
-    return next((end - 1 for end in ends if text[end : end + 1].isalpha() or text.startswith("?", end)), None)
+    return next((end - 1 for end in ends if text[end : end + 1].isalpha() or text.startswith(("?", "!"), end)), None)
 
 
 def inside_literal(text: str) -> bool:

@@ -85,7 +85,9 @@ class _Loop:
                 if not is_blank(text):
                     self._dispatcher.run(self._context, text)
             except KeyboardInterrupt:
-                continue
+                if self._context.conditionals:
+                    self._context.conditionals.pop()
+                    self._context.output.complain("\\if: escaped")
             except EOFError:
                 if self._may_leave():
                     return 0

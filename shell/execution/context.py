@@ -33,6 +33,21 @@ class CommandError(Exception):
 
 
 @dataclass
+class Conditional:
+    """An open ``\\if`` block.
+
+    Attributes:
+        is_decided: whether all further branches are skipped.
+        statement: the unfinished statement, which is set aside while a branch is skipped.
+    """
+
+    is_decided: bool
+    is_active: bool = True
+    has_else: bool = False
+    statement: str = ""
+
+
+@dataclass
 class Context:
     """The state of one shell.
 
@@ -47,6 +62,7 @@ class Context:
         script: the script that is running.
         restrict_key: the key of ``\\restrict``, while the shell's commands are refused.
         unfinished: the statement that the last command interrupted. The next input continues it.
+        conditionals: the open blocks of the current script, innermost last.
         listening: the link on which LISTEN has run.
         depth: how many scripts lie inside one another.
         history: the statements typed, oldest first, for ``\\s``.
@@ -70,6 +86,12 @@ class Context:
     depth: int = 0
     unfinished: str = ""
     listening: Link | None = None
+    conditionals: list[Conditional] = field(default_factory=list)
+
+    @property
+    def is_skipping(self) -> bool:
+        """Whether the input is in an inactive branch."""
+        return bool(self.conditionals) and not self.conditionals[-1].is_active
 
     def take_unfinished(self) -> str:
         """Return and clear `unfinished`."""

@@ -141,6 +141,9 @@ def test_every_command_takes_the_printed_url(tmp_path, monkeypatch):
         for command, *rest in (shell, ["status"], ["dump"], ["backup", str(tmp_path / "backup")]):
             result = CliRunner().invoke(main, [command, url, *rest])
             assert result.exit_code == 0 and "sesame" not in result.output, result.output
+        port = url.rpartition(":")[2].partition("/")[0]
+        for options in ([], ["127.0.0.1"], ["-h", "127.0.0.1", "-U", "exdb", "exdb"], ["-d", url]):
+            assert CliRunner().invoke(main, ["shell", "-p", port, *options, "-c", "TABLE t"]).output == "n\n"
         with exdbsql.connect(f"{url}?application_name=a+b&options=-c%20search_path%3Dx,y") as connection:
             connection.rollback()
             query = "SELECT current_setting('application_name'), current_setting('search_path')"
