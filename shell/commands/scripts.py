@@ -10,12 +10,14 @@ import os
 import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from itertools import pairwise
 
+from exdbsql.commands.copy.records import END_OF_DATA
 from exdbsql.schema.base.encodings import BYTE_ORDER_MARK
 from exdbsql.schema.base.statements import Splitter
 from exdbsql.schema.base.tokens import scan
 from exdbsql.shell.commands import registry
-from exdbsql.shell.connection.words import command_place
+from exdbsql.shell.connection.words import command_place, words
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 from exdbsql.shell.execution.executor import is_blank, report
 from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
@@ -116,7 +118,11 @@ def run_lines(
 def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
     result = Outcome.DONE
     for item in inputs(lines, context.take_unfinished):
+        last_line, is_skipped = lines.number, context.is_skipping
         outcome = run(context, item.text, f"{name}:{item.line}: " if name else "")
+        goes_on = is_skipped or (outcome is Outcome.FAILED and not context.stop_on_error)
+        if goes_on and lines.number == last_line and context.data is lines:
+            _skip_copy_data(item.text, lines)
         if outcome in (Outcome.FAILED, Outcome.UNREADABLE):
             outcome = result = Outcome.FAILED
             if not context.stop_on_error:
@@ -128,6 +134,15 @@ def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
         report(context, CommandError("the script ends without closing \\endif"), "", where)
         return Outcome.FAILED
     return result
+
+
+def _skip_copy_data(text: str, lines: Lines) -> None:
+    """Skip the rows of a COPY FROM STDIN that never started, because they must not run as commands."""
+    keywords = [word.upper for word in words(text)]
+    if "COPY" in keywords and ("FROM", "STDIN") in pairwise(keywords):
+        for line in lines:
+            if line.rstrip("\r\n") == END_OF_DATA:
+                break
 
 
 def run_file(context: Context, path: str, run: Run) -> Outcome:

@@ -53,6 +53,15 @@ def test_a_restricted_script_runs_no_system_command(tmp_path, before):
     assert "\\! is refused" in result.stderr and not (tmp_path / "ran").exists()
 
 
+@pytest.mark.parametrize(
+    ("condition", "clause", "option"), [(1, "", "-t"), (1, "", "--readonly"), (1, "(unknown)", "-t"), (0, "", "-t")]
+)
+def test_the_rows_of_a_copy_that_does_not_run_are_skipped(tmp_path, condition, clause, option):
+    script = f"\\if {condition}\nCOPY t FROM stdin {clause};\n\\! touch {tmp_path}/ran\nit's\n\\.\n\\endif\n\\echo end"
+    assert run(script, "--on-error=continue", option).stdout == "end\n"
+    assert not (tmp_path / "ran").exists()
+
+
 def test_the_definition_of_a_view_keeps_its_options():
     table = "CREATE TABLE t (n int);"
     shown = run(
