@@ -64,8 +64,8 @@ class Table:
     """A table with its rows."""
 
     name: Name
-    create: str
-    columns: Sequence[str]
+    create: str  # empty if the source has only the rows
+    columns: Sequence[str]  # empty for all columns of an existing table
     # Streams the rows. The argument has the SQL type of each column in the target, which can differ from `create` if
     # the table existed.
     read: Callable[[Sequence[str]], Iterator[Chunk]]
@@ -104,5 +104,9 @@ class Plan:
 
     def steps(self) -> list[Step]:
         """Returns everything to run, in order. As a step, a `Table` stands only for its rows."""
-        creates = [Definition(f'table "{table.name.name}"', table.create, required=True) for table in self.tables]
+        creates = [
+            Definition(f'table "{table.name.name}"', table.create, required=True)
+            for table in self.tables
+            if table.create
+        ]
         return [*self.before, *creates, *self.tables, *self.after, *self.script]

@@ -46,7 +46,8 @@ def match_columns(target: Target, table: Table) -> Table:
     """Returns the table with the target's spelling of its name and its columns. Unnamed columns go by position."""
     name = match_table(target, table.name)
     columns = target.column_types(name)
-    if list(table.columns) == [f"column{n}" for n in range(1, len(columns) + 1)] and "column1" not in columns:
+    numbered = [f"column{n}" for n in range(1, len(columns) + 1)]
+    if not table.columns or (list(table.columns) == numbered and "column1" not in columns):
         return replace(table, name=name, columns=list(columns))
     return replace(table, name=name, columns=[match_name(column, columns) for column in table.columns])
 
