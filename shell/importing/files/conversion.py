@@ -89,6 +89,9 @@ class Columns:
         if not (own and convention and profile.first) or self._chosen[family]:
             return None
         if family == _NUMBERS:
+            is_open = len(own) > 1 and self._shown[family] != {convention}
+            if is_open and (example := profile.first_misfit(spellings.SPACED)):
+                return f'the point in "{example.text}" is read as the decimal mark; see --decimal'
             is_odd = convention == "," and self._prefers_point
             return "a comma is read as the decimal mark; see --decimal and --type" if is_odd else None
         found = _DATE.match(profile.first.text)

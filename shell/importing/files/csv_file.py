@@ -98,7 +98,7 @@ class CsvFile:
         name = self._layout.names[at] if at < self._width else ""
         raise bad_file(
             f"{self._file.path}, line {block.line_of(index)}, column " + (f'"{name}"' if name else str(at + 1)),
-            f"expected {self._width} fields, found {len(fields)}",
+            f"expected {self._width} field{'s' * (self._width != 1)}, found {len(fields)}",
             f"A field that contains {self._layout.delimiter!r} or a line break needs quotes. "
             "If the file has another separator, set --delimiter.",
         )

@@ -111,7 +111,7 @@ def _is_header(first: list[str], body: Sequence[list[str]]) -> bool:
     """The first row is data if it has typed values, unless they are years or it has a word above a typed column."""
     columns = {cell: [row[at] for row in body if at < len(row)] for at, cell in enumerate(first)}
     typed = [cell for cell in columns if _type_of([cell]) != "text"]
-    if not typed:
+    if not typed or first == ["", *map(str, range(len(first) - 1))]:  # pandas numbers unnamed columns
         return True
     if len(typed) > 1 and all(_YEAR.fullmatch(cell) and not all(map(_YEAR.fullmatch, columns[cell])) for cell in typed):
         return True

@@ -7,8 +7,10 @@ import random
 import re
 
 import pytest
+from click.testing import CliRunner
 
 from exdbsql import DataError
+from exdbsql.shell.cli import main
 from exdbsql.shell.importing.files import text_file
 from exdbsql.shell.importing.files.source import open_source
 from exdbsql.shell.importing.steps import Options
@@ -187,7 +189,21 @@ def test_the_last_row_decides_the_type(load, monkeypatch):
     assert 'line 302, column "a": the column is text, not bigint, because of "NA"' in found.notes
 
 
+def test_a_point_that_could_group_thousands_is_reported(load):
+    found = load("a\tb\n1.234\tx\n")
+    assert found.rows == [("1.234", "x")]
+    assert '"1.234" is read as the decimal mark' in found.notes
+
+
+def test_the_command_names_the_physical_line_of_a_refused_value(tmp_path):
+    (path := tmp_path / "a.csv").write_text('a,b\n"x\ny",1\n\nz,q\n')
+    result = CliRunner().invoke(main, ["import", str(path), str(tmp_path / "data"), "--type", "b=int"])
+    assert result.exit_code == 1
+    assert re.search(r'a.csv, line 5, column "?b', result.output)
+
+
 def test_headers(load):
+    assert load(",0,1\n0,5,6\n").columns == ["column1", "0", "1"]
     assert load(',A,a,"x\n""y",xmin\n1,2,3,4,5\n').columns == ["column1", "a", "a_2", 'x "y', "xmin_2"]
     assert load("A,b\n", keep_case=True)[:3] == (["A", "b"], ["text", "text"], [])
     assert load("land,2023,2024\nx,1,2\n").columns == ["land", "2023", "2024"]
