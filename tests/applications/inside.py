@@ -20,14 +20,14 @@ def exdbsql(folder):
     if os.environ.get("EXDBSQL_TEST_STORAGE") == "disk":
         cluster.environment.update(EXDBSQL_DATABASE_STORAGE="disk", EXDBSQL_DATABASE_DISK_CACHE="1MB")
     with cluster:
-        yield cluster.urls
+        yield cluster.urls, [cluster.processes[node].pid for node in cluster.nodes]
 
 
 @contextmanager
 def postgresql(settings):
     server = PostgresServer(5432, settings)
     try:
-        yield ["postgresql://bench@127.0.0.1:5432/postgres"] * 3
+        yield ["postgresql://bench@127.0.0.1:5432/postgres"] * 3, []
     finally:
         server.stop()
 
@@ -35,8 +35,9 @@ def postgresql(settings):
 def main(server, script, folder):
     start_loopback()
     settings = LOG_SETTINGS if server == "replay" else ()
-    with exdbsql(Path(folder)) if server == "exdbsql" else postgresql(settings) as urls:
+    with exdbsql(Path(folder)) if server == "exdbsql" else postgresql(settings) as (urls, pids):
         environment = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8", "URLS": " ".join(urls)}
+        environment.update(NODE_PIDS=" ".join(map(str, pids)), EXDBSQL_PYTHON=sys.executable, PROJECT=str(Path.cwd()))
         status = subprocess.call(["bash", script, "run", folder], env=environment)
         if status or server != "replay":
             return status

@@ -94,3 +94,14 @@ sql() {
 expect() {
     diff <(sql -c "$1" 2>&1) <(echo "$2")
 }
+
+exdbsql() {
+    PYTHONPATH=$PROJECT "$EXDBSQL_PYTHON" -m exdbsql "$@"
+}
+
+# Kills the node with this number. The single PostgreSQL server keeps running.
+kill_node() {
+    local pids
+    read -ra pids <<<"$NODE_PIDS"
+    [ ${#pids[@]} = 0 ] || kill -KILL "${pids[$1]}"
+}

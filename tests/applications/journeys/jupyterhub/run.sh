@@ -5,26 +5,7 @@ install() {
     from_npm configurable-http-proxy@4.6.3
 }
 . "$(dirname "$0")/../common.sh"
-
-PATH=$DIR/node_modules/.bin:$PATH
-API=http://127.0.0.1:8000/hub/api
-
-api() {
-    echo "$1 $2" >&2
-    curl --silent --fail-with-body --output reply --header "Authorization: token $TOKEN" --request "$1" "$API$2" \
-        ${3:+--json "$3"}
-}
-
-start_on() {
-    use_node "$1"
-    jupyterhub &
-    await responds $API/
-}
-
-stop() {
-    api POST /shutdown '{"proxy":true}'
-    wait
-}
+. "$SOURCE/hub.sh"
 
 TOKEN=$(jupyterhub token ann | tail -1)
 jupyterhub upgrade-db

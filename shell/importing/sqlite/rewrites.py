@@ -1,0 +1,229 @@
+"""Gives translated expressions the meaning that they have in SQLite.
+
+A function passes only if it has a rule here, because many functions of the same name differ between the dialects.
+"""
+
+import re
+from collections.abc import Callable, Mapping
+from string import ascii_lowercase, ascii_uppercase
+from typing import Final
+
+from sqlglot import exp
+
+from exdbsql.shell.importing.sqlite.operands import NUMBERS, build, condition, kind, kind_of_type, number, refusal, text, typed
+from exdbsql.shell.importing.sqlite.times import rewrite_time
+from exdbsql.shell.importing.translation.expressions import Node
+
+_SAME_MEANING: Final = (
+    *(exp.Count, exp.Exists, exp.RowNumber, exp.Rank, exp.DenseRank, exp.Ntile, exp.Lag, exp.Lead),
+    *(exp.FirstValue, exp.LastValue, exp.TsOrDsToTimestamp),
+)
+_OTHER_MEANING: Final = (exp.Func, exp.Binary)
+
+
+def rewrite(node: Node) -> Node:
+    """Returns the node or its replacement. Raises `UntranslatableError` if the target could answer differently."""
+    if (time := rewrite_time(node)) is not None:
+        return time
+    for classes, rule in _RULES.items():
+        if isinstance(node, classes):
+            return rule(node)
+    if isinstance(node, _OTHER_MEANING) and not isinstance(node, _SAME_MEANING):
+        raise refusal(node)
+    return node
+
+
+def _convert(node: Node, conversion: Callable[[Node], Node], *keys: str) -> Node:
+    for key in keys or ("this", "expression"):
+        if (operand := node.args.get(key)) is not None:
+            node.set(key, list(map(conversion, operand)) if isinstance(operand, list) else conversion(operand))
+    return node
+
+
+def _transparent(node: Node) -> Node:
+    node.type = node.this.type
+    return node
+
+
+def _comparison(node: Node) -> Node:
+    operands = list(node.iter_expressions())
+    kinds = set(map(kind, operands))
+    if "boolean" in kinds and kinds.intersection(NUMBERS):
+        return _convert(node, number, "this", "expression", "expressions", "low", "high")
+    if kinds & {"timestamp", "timestamptz"} and not isinstance(node, exp.GTE | exp.LT):
+        # As text, midnight of a day is greater than the day alone.
+        if any(each.is_string and ":" not in each.name for each in operands):
+            raise refusal(node)
+    if {"date", "text"} <= kinds:
+        return _convert(node, text, "this", "expression", "expressions", "low", "high")
+    return node
+
+
+def _is(node: Node) -> Node:
+    if isinstance(node.expression, exp.Null):
+        return node
+    if isinstance(node.expression, exp.Boolean):
+        return _convert(node, condition, "this")
+    operator = exp.NullSafeNEQ if node.args.get("negate") else exp.NullSafeEQ
+    return _comparison(operator(this=node.this, expression=node.expression))
+
+
+def _arithmetic(node: Node) -> Node:
+    _convert(node, number)
+    kinds = {kind(node.this), kind(node.expression)}
+    result = "double precision" if "real" in kinds else "numeric" if "decimal" in kinds else "bigint"
+    # SQLite stores a whole decimal as an integer, so the kind of its division depends on the row.
+    if (isinstance(node, exp.Div) and result == "numeric") or (isinstance(node, exp.Mod) and result != "bigint"):
+        raise refusal(node)
+    if isinstance(node, exp.Div | exp.Mod):
+        left = "a" if result == "bigint" else "CAST(a AS double precision)"
+        sign = "/" if isinstance(node, exp.Div) else "%"
+        return build(f"{left} {sign} NULLIF(b, 0)", result, a=node.this, b=node.expression)
+    return typed(node, result)
+
+
+def _sum(node: Node) -> Node:
+    if isinstance(node.this, exp.Distinct):
+        operand = _convert(node.this, number, "expressions").expressions[0]
+    else:
+        operand = _convert(node, number).this
+    node.type = operand.type
+    return _whole_sum(typed(node, "double precision") if isinstance(node, exp.Avg) else node)
+
+
+def _whole_sum(node: Node) -> Node:
+    """The target's sum of integers is numeric, which would divide differently. FILTER and OVER precede the cast."""
+    if kind(node) != "integer" or not node.find(exp.Sum):
+        return node
+    continued = isinstance(node.parent, exp.Window | exp.Filter) and node.arg_key == "this"
+    return node if continued else build("CAST(a AS bigint)", "bigint", a=node)
+
+
+def _extreme(node: Node) -> Node:
+    if node.expressions:
+        raise refusal(node)
+    return _transparent(_convert(node, number) if kind(node.this) == "boolean" else node)
+
+
+def _ascii_case(operand: Node, *, upper: bool = False) -> Node:
+    old, new = (ascii_lowercase, ascii_uppercase) if upper else (ascii_uppercase, ascii_lowercase)
+    if operand.is_string:
+        return typed(exp.Literal.string(operand.name.translate(str.maketrans(old, new))), "text")
+    return build(f"translate(CAST(a AS text), '{old}', '{new}')", "text", a=text(operand))
+
+
+def _like(node: Node) -> Node:
+    """LIKE ignores the case of ASCII letters, and has no escape character by default."""
+    _convert(node, _ascii_case)
+    if isinstance(node.parent, exp.Escape) or (node.expression.is_string and "\\" not in node.expression.name):
+        return node
+    return exp.Escape(this=node, expression=exp.Literal.string(""))
+
+
+def _escape(node: Node) -> Node:
+    if not node.expression.is_string or node.expression.name.isalpha():
+        raise refusal(node)
+    return typed(node, "boolean")
+
+
+def _glob(node: Node) -> Node:
+    parts = re.findall(r"\[\^?[\w .-]+\]|.", node.expression.name, re.DOTALL)
+    if not node.expression.is_string or "[" in parts:
+        raise refusal(node)
+    pattern = "".join({"*": ".*", "?": "."}.get(part, part if part[1:] else re.escape(part)) for part in parts)
+    return build("(CAST(a AS text) ~ b)", "boolean", a=text(node.this), b=exp.Literal.string(f"^{pattern}$"))
+
+
+def _cast(node: Node) -> Node:
+    match kind_of_type(node.to.sql("postgres")):
+        case "text":
+            return text(node.this)
+        case "real":
+            return build("CAST(a AS double precision)", "double precision", a=number(node.this))
+        case "integer":
+            value = number(node.this)
+            return build(f"CAST({'a' if kind(value) == 'integer' else 'trunc(a)'} AS bigint)", "bigint", a=value)
+    raise refusal(node)
+
+
+def _round(node: Node) -> Node:
+    digits = node.args.get("decimals") or exp.Literal.number(0)
+    template = "CAST(round(CAST(a AS numeric), CAST(greatest(b, 0) AS int)) AS double precision)"
+    return build(template, "double precision", a=number(node.this), b=digits)
+
+
+def _substring(node: Node) -> Node:
+    """Negative positions count from the end in SQLite."""
+    if not all(isinstance(node.args.get(key), exp.Literal | None) for key in ("start", "length")):
+        raise refusal(node)
+    return _on_text(node, "text", "this")
+
+
+def _on_text(node: Node, result: str, *keys: str) -> Node:
+    """Functions ignore COLLATE NOCASE, so citext becomes text."""
+
+    def plain(operand: Node) -> Node:
+        nocase = operand.type and operand.type.sql().lower() == "citext"
+        return build("CAST(a AS text)", "text", a=operand) if nocase else text(operand)
+
+    return typed(_convert(node, plain, *keys), result)
+
+
+def _group_concat(node: Node) -> Node:
+    if isinstance(node.this, exp.Distinct | exp.Order):
+        raise refusal(node)
+    return _on_text(node, "text", "this")
+
+
+def _branch(node: Node) -> Node:
+    compares = isinstance(node.parent, exp.Case) and node.arg_key == "ifs" and node.parent.this
+    return node if compares else _convert(node, condition, "this")
+
+
+def _hexadecimal(node: Node) -> Node:
+    if node.args.get("is_integer"):
+        return typed(exp.Literal.number(int(node.name, 16)), "bigint")
+    return build("CAST(a AS bytea)", "bytea", a=exp.Literal.string("\\x" + node.name))
+
+
+def _collate(node: Node) -> Node:
+    if isinstance(node.parent, exp.Ordered) and node.expression.name.upper() == "NOCASE":
+        return _ascii_case(node.this)
+    raise refusal(node)
+
+
+def _other_function(node: Node) -> Node:
+    if node.name.lower() == "json_valid" and [kind(each) for each in node.expressions] == ["json"]:
+        return build("(a IS NOT NULL OR NULL)", "boolean", a=node.expressions[0])
+    raise refusal(node)
+
+
+_RULES: Final[Mapping[tuple[type, ...], Callable[[Node], Node]]] = {
+    (exp.Paren, exp.Alias): _transparent,
+    (exp.And, exp.Or, exp.Not, exp.Where, exp.Having): lambda node: _convert(node, condition),
+    (exp.Join,): lambda node: _convert(node, condition, "on"),
+    (exp.If,): _branch,
+    (exp.Case,): lambda node: node,
+    (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE, exp.In, exp.Between): _comparison,
+    (exp.NullSafeEQ, exp.NullSafeNEQ, exp.Coalesce, exp.Nullif): _comparison,
+    (exp.Is,): _is,
+    (exp.Add, exp.Sub, exp.Mul, exp.Div, exp.Mod, exp.BitwiseAnd, exp.BitwiseOr): _arithmetic,
+    (exp.Abs, exp.Neg): lambda node: _transparent(_convert(node, number)),
+    (exp.Sum, exp.Avg): _sum,
+    (exp.Window, exp.Filter): lambda node: _whole_sum(_transparent(node)),
+    (exp.Min, exp.Max): _extreme,
+    (exp.Like,): _like,
+    (exp.Escape,): _escape,
+    (exp.Glob,): _glob,
+    (exp.Lower, exp.Upper): lambda node: _ascii_case(node.this, upper=isinstance(node, exp.Upper)),
+    (exp.DPipe, exp.Trim, exp.Replace): lambda node: _on_text(node, "text"),
+    (exp.StrPosition,): lambda node: _on_text(node, "bigint", "this", "substr"),
+    (exp.Length,): lambda node: node if kind(node.this) == "blob" else _on_text(node, "bigint"),
+    (exp.Substring,): _substring,
+    (exp.GroupConcat,): _group_concat,
+    (exp.Cast,): _cast,
+    (exp.Round,): _round,
+    (exp.HexString,): _hexadecimal,
+    (exp.Collate,): _collate,
+    (exp.Anonymous,): _other_function,
+}

@@ -1,0 +1,127 @@
+"""Describes each table: its columns with their names and types in the target, and its primary key."""
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+
+from exdbsql.shell.importing.sqlite.column_types import Candidate, choose_types, declared_candidates
+from exdbsql.shell.importing.sqlite.database import Database
+from exdbsql.shell.importing.sqlite.syntax import Clauses, fold, quoted, table_clauses
+from exdbsql.shell.importing.steps import Name, Omission, Options
+from exdbsql.shell.importing.translation.expressions import Column, Relation
+from exdbsql.shell.importing.translation.names import SYSTEM_COLUMNS, Namespace
+
+
+@dataclass
+class SourceColumn:
+    """A column. `name` and `type` are those in the target."""
+
+    source_name: str
+    declaration: str
+    not_null: bool
+    default: str | None
+    key_position: int
+    name: str = ""
+    type: str = ""
+
+
+@dataclass
+class SourceTable:
+    """A table. `name` is that in the target."""
+
+    source_name: str
+    name: str
+    clauses: Clauses
+    columns: dict[str, SourceColumn]  # by folded name
+    rowid: SourceColumn | None = None
+    omissions: list[Omission] = field(default_factory=list)
+
+    @property
+    def key(self) -> list[SourceColumn]:
+        """The columns of the primary key."""
+        return sorted((each for each in self.columns.values() if each.key_position), key=lambda each: each.key_position)
+
+    @property
+    def relation(self) -> Relation:
+        """The table as the translator needs it."""
+        columns = {each.source_name: Column(each.name, each.type) for each in self.columns.values()}
+        return Relation(Name(None, self.name), columns)
+
+    def subject(self, column: SourceColumn | None = None) -> str:
+        """Names the table or a column in messages."""
+        return (f'column "{column.source_name}" of ' if column else "") + f'table "{self.source_name}"'
+
+    def type_keys(self, column: SourceColumn) -> list[str]:
+        """Returns the keys of `Options.types` that apply to a column, folded and in order of precedence."""
+        return [fold(f"{self.source_name}.{column.source_name}"), fold(column.source_name)]
+
+
+def describe_tables(database: Database, names: Namespace, options: Options) -> Iterator[SourceTable]:
+    """Yields the ordinary tables."""
+    statements = database.objects("table")
+    for name, sql in statements.items():
+        if database.is_internal(name):
+            continue
+        rows = database.rows('SELECT name, type, "notnull", dflt_value, pk FROM pragma_table_xinfo(?)', name)
+        columns = {fold(row[0]): SourceColumn(*row) for row in rows}
+        table = SourceTable(name, names.add(name, f'table "{name}"'), table_clauses(sql), columns)
+        _name_columns(table, Namespace(keep_case=options.keep_case, reserved=SYSTEM_COLUMNS))
+        _type_columns(database, table, options, django="django_migrations" in statements)
+        # Every primary key has an index, except an alias of the rowid.
+        indexed = database.value("SELECT 1 FROM pragma_index_list(?) WHERE origin = 'pk'", name)
+        if table.key and not indexed and "int" in table.key[0].type.lower():
+            table.rowid = table.key[0]
+        yield table
+
+
+def next_rowid(database: Database, table: SourceTable, column: SourceColumn) -> int:
+    """Returns the key that SQLite would assign next. AUTOINCREMENT also skips the keys of deleted rows."""
+    last = database.value(f"SELECT max({quoted(column.source_name)}) FROM {quoted(table.source_name)}") or 0
+    if database.value("SELECT 1 FROM sqlite_master WHERE name = 'sqlite_sequence'"):
+        used = database.value("SELECT max(CAST(seq AS INT)) FROM sqlite_sequence WHERE name = ?", table.source_name)
+        last = max(last, used or 0)
+    return min(max(int(last), 0) + 1, 2**63 - 1)
+
+
+def _name_columns(table: SourceTable, names: Namespace) -> None:
+    for column in table.columns.values():
+        column.name = names.add(column.source_name, table.subject(column))
+    table.omissions += names.omissions
+
+
+def _type_columns(database: Database, table: SourceTable, options: Options, *, django: bool) -> None:
+    given = {fold(key): name for key, name in options.types.items()}
+    declared = {}
+    for key, column in table.columns.items():
+        column.type = next((given[each] for each in table.type_keys(column) if each in given), "")
+        if not column.type:
+            declaration = column.declaration or _referenced_declaration(database, table, column)
+            if django and any(f'JSON_VALID("{column.source_name}")' in check for _, check in table.clauses.checks):
+                declaration = "jsonb"
+            declared[key] = declared_candidates(declaration, django=django)
+    for key, chosen in choose_types(database, table.source_name, declared).items():
+        column = table.columns[key]
+        reasons = _set_type(column, chosen, declared[key], table.clauses.collations.get(key, "BINARY"))
+        table.omissions += [Omission(table.subject(column), reason) for reason in reasons]
+
+
+def _referenced_declaration(database: Database, table: SourceTable, column: SourceColumn) -> str:
+    query = """
+        SELECT parent.type FROM pragma_foreign_key_list(?) AS link, pragma_table_info(link."table") AS parent
+        WHERE link."from" = ? AND coalesce(parent.name = link."to" COLLATE NOCASE, parent.pk = link.seq + 1)"""
+    return database.value(query, table.source_name, column.source_name) or ""
+
+
+def _set_type(column: SourceColumn, chosen: Candidate, declared: Sequence[Candidate], collation: str) -> list[str]:
+    """Returns how the column differs from its declaration."""
+    column.type, remark = chosen.type, chosen.remark
+    if declared and chosen not in declared and not remark:
+        remark = f"not all of its values fit {column.declaration or declared[0].type}"
+    reasons = [f"imported as {chosen.type}: {remark}; --type sets another type"] if remark else []
+    if collation != "BINARY" and re.match("text|varchar", chosen.type):
+        if collation == "NOCASE":
+            column.type = "citext"
+            reasons.append("COLLATE NOCASE becomes citext, which also ignores case outside ASCII")
+        else:
+            reasons.append(f"COLLATE {collation} is not translated")
+    return reasons
