@@ -10,7 +10,17 @@ from typing import Final
 
 from sqlglot import exp
 
-from exdbsql.shell.importing.sqlite.operands import NUMBERS, build, condition, kind, kind_of_type, number, refusal, text, typed
+from exdbsql.shell.importing.sqlite.operands import (
+    NUMBERS,
+    build,
+    condition,
+    kind,
+    kind_of_type,
+    number,
+    refusal,
+    text,
+    typed,
+)
 from exdbsql.shell.importing.sqlite.times import rewrite_time
 from exdbsql.shell.importing.translation.expressions import Node
 
@@ -50,10 +60,12 @@ def _comparison(node: Node) -> Node:
     kinds = set(map(kind, operands))
     if "boolean" in kinds and kinds.intersection(NUMBERS):
         return _convert(node, number, "this", "expression", "expressions", "low", "high")
-    if kinds & {"timestamp", "timestamptz"} and not isinstance(node, exp.GTE | exp.LT):
-        # As text, midnight of a day is greater than the day alone.
-        if any(each.is_string and ":" not in each.name for each in operands):
-            raise refusal(node)
+    constants = [each.name for each in operands if each.is_string]
+    # SQLite reads '2024' as a number beside a date. As text, midnight of a day is greater than the day alone.
+    numeric = kinds & {"date", "timestamp", "timestamptz"} and any(map(str.isdigit, constants))
+    day_alone = kinds & {"timestamp", "timestamptz"} and any(":" not in each for each in constants)
+    if numeric or (day_alone and not isinstance(node, exp.GTE | exp.LT)):
+        raise refusal(node)
     if {"date", "text"} <= kinds:
         return _convert(node, text, "this", "expression", "expressions", "low", "high")
     return node
@@ -192,6 +204,18 @@ def _collate(node: Node) -> Node:
     raise refusal(node)
 
 
+def _subquery(node: Node) -> Node:
+    """A scalar subquery gives its first row, where the target would raise an error."""
+    scalar = isinstance(node.parent, exp.Alias | exp.Binary | exp.Func | exp.Select | exp.Ordered)
+    if scalar and isinstance(node.this, exp.Select) and not node.this.args.get("limit"):
+        node.this.limit(1, copy=False)
+    return node
+
+
+def _limit(node: Node) -> Node:
+    return exp.Limit(expression=exp.Null()) if isinstance(node.expression, exp.Neg) else node
+
+
 def _other_function(node: Node) -> Node:
     if node.name.lower() == "json_valid" and [kind(each) for each in node.expressions] == ["json"]:
         return build("(a IS NOT NULL OR NULL)", "boolean", a=node.expressions[0])
@@ -202,6 +226,8 @@ _RULES: Final[Mapping[tuple[type, ...], Callable[[Node], Node]]] = {
     (exp.Paren, exp.Alias): _transparent,
     (exp.And, exp.Or, exp.Not, exp.Where, exp.Having): lambda node: _convert(node, condition),
     (exp.Join,): lambda node: _convert(node, condition, "on"),
+    (exp.Subquery,): _subquery,
+    (exp.Limit,): _limit,
     (exp.If,): _branch,
     (exp.Case,): lambda node: node,
     (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE, exp.In, exp.Between): _comparison,

@@ -1,0 +1,63 @@
+"""Dumps of SQLite."""
+
+import shutil
+import subprocess
+
+import pytest
+
+import exdbsql
+from exdbsql.shell.importing.sqlite import dump
+
+SCRIPT = """
+CREATE TABLE "a;b" (id INTEGER PRIMARY KEY AUTOINCREMENT, /* ; ' */ s TEXT, r REAL, b BLOB); -- ; "
+INSERT INTO "a;b" VALUES (1, 'ä'';
+--' || char(13, 10), 0.1 + 0.2, x'00'), (5, '', 1, NULL); DELETE FROM "a;b" WHERE id = 5;
+CREATE VIRTUAL TABLE words USING fts5(body);
+INSERT INTO words VALUES ('x');
+CREATE TRIGGER log AFTER INSERT ON "a;b" BEGIN SELECT 1; SELECT 2; END;
+ANALYZE;
+"""
+
+
+def check(migration, data):
+    assert list(migration.dump(data)) == ['virtual table "words"', 'trigger "log"']
+    assert migration.rows('TABLE "a;b"') == [(1, "ä';\n--\r\n", 0.1 + 0.2, b"\0")]
+    assert migration.rows('INSERT INTO "a;b" DEFAULT VALUES RETURNING id') == [(6,)]
+    assert migration.rows("SELECT tablename FROM pg_tables WHERE schemaname = 'public'") == [("a;b",)]
+
+
+@pytest.mark.skipif(not shutil.which("sqlite3"), reason="needs the sqlite3 program")
+def test_a_dump_of_the_sqlite3_program(migration):
+    migration.source.executescript(SCRIPT)
+    check(migration, subprocess.check_output(["sqlite3", migration.path, ".dump"]))
+
+
+@pytest.mark.parametrize(("encoding", "newline"), [("utf-8", "\n"), ("utf-8-sig", "\r\n"), ("utf-16", "\r\n")])
+def test_statements_span_blocks(migration, monkeypatch, encoding, newline):
+    monkeypatch.setattr(dump, "BLOCK_CHARACTERS", 1)
+    check(migration, SCRIPT.replace("\n", newline).encode(encoding))
+
+
+def test_escapes_and_invalid_text(migration):
+    migration.dump(b"CREATE TABLE t (a, b); INSERT INTO t VALUES (unistr('a\\u000a\\\\u0041'), '\xe4''');")
+    assert migration.rows("TABLE t") == [("a\n\\u0041", b"\xe4'")]
+
+
+@pytest.mark.parametrize(
+    ("ending", "message"),
+    [
+        ("BEGIN; INSERT INTO t VALUES (1);", "ends before its COMMIT"),
+        ("INSERT INTO t VALUES ('a;", "line 2: .* ends inside a statement"),
+        ("BEGIN; ROLLBACK; -- due to errors", "line 2: the dump is incomplete"),
+        ("\nINSERT INTO u VALUES (1);", "line 3: no such table: u"),
+        ("ATTACH '{other}' AS other;", "cannot open files"),
+        ("VACUUM INTO '{other}';", "cannot open files"),
+        ("SELECT load_extension('{other}');", "cannot open files"),
+        (".output {other}\nSELECT 1;", "only SQL is imported"),
+    ],
+)
+def test_a_bad_dump_is_refused(migration, tmp_path, ending, message):
+    other = tmp_path / "other"
+    with pytest.raises(exdbsql.DataError, match=message):
+        migration.dump("CREATE TABLE t (v);\n" + ending.format(other=other))
+    assert not other.exists()
