@@ -19,7 +19,9 @@ def rewrite_time(node: Node) -> Node | None:
     if isinstance(node, exp.TimeToStr) and node.args["format"].is_string:
         value = node.this.this if isinstance(node.this, exp.TsOrDsToTimestamp) else node.this
         return _formatted(node, node.args["format"].name, value)
-    if isinstance(node, exp.CurrentTimestamp) and isinstance(node.parent, exp.TimeToStr | exp.TsOrDsToTimestamp):
+    argument = isinstance(node.parent, exp.TimeToStr | exp.TsOrDsToTimestamp | exp.Date)
+    # SQLite has no AT TIME ZONE. Newer versions of sqlglot produce it for 'now'.
+    if isinstance(node, exp.AtTimeZone) or (argument and isinstance(node, exp.CurrentTimestamp)):
         return exp.Literal.string("now")
     name = node.name.lower() if isinstance(node, exp.Anonymous) else _KEYWORDS.get(node.key, node.key)
     if name not in _FORMATS:
