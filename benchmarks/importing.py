@@ -104,7 +104,7 @@ def compare(url: str, small: Path, large: Path, options: argparse.Namespace) -> 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rows", type=int, default=1_000_000)
+    parser.add_argument("--rows", type=int, default=600_000)
     parser.add_argument("--rounds", type=int, default=1)
     parser.add_argument("--source", action="append", choices=SOURCES, help="measure only this source; repeatable")
     options = parser.parse_args()

@@ -1,11 +1,12 @@
 """The statements of an import on the target's connection."""
 
 import re
-from collections.abc import Sequence
-from contextlib import closing
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from typing import Any, Final
 
 from exdbsql import Connection
+from exdbsql.common.interface import CopyInput
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ClusterError, DataError, Error
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Table
@@ -98,11 +99,7 @@ class Target:
             raise DataError(f"table {name} in the target has no column {quote_all(missing)}")
         columns = f"({quote_all(table.columns)})" if table.columns else ""
         try:
-            with (
-                progress_bar(name) as report,
-                closing(self._connection.cursor()) as cursor,
-                cursor.copy(f"COPY {name} {columns} FROM STDIN") as copy,
-            ):
+            with progress_bar(name) as report, self._copy_in(f"COPY {name} {columns} FROM STDIN") as copy:
                 for chunk in table.read([types[column] for column in table.columns]):
                     copy.write(chunk.data)
                     sent += chunk.rows
@@ -111,6 +108,18 @@ class Target:
             _locate(error, table)
             raise
         return sent if table.row_count is None else table.row_count
+
+    @contextmanager
+    def _copy_in(self, sql: str) -> Iterator[CopyInput]:
+        """Uses the session, as the shell does. A cursor would parse the statement, which loads the engine."""
+        stream = self._connection.session.copy_in(sql)
+        try:
+            yield stream
+        except BaseException:
+            with suppress(Error):
+                stream.abort("the import has stopped")
+            raise
+        stream.finish()
 
     def _execute(self, sql: str) -> int:
         result = self._connection.session.execute(sql)
