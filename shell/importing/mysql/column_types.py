@@ -40,7 +40,7 @@ _MAX_BIGINT: Final = 2**63 - 1
 def count_misfits(column: SourceColumn, constants: Sequence[bytes]) -> int:
     """Counts the constants that the column's usual type in the target cannot hold."""
     if _is_flag(column):
-        return sum(each not in _TRUTH_VALUES for each in constants)
+        return len(constants) - sum(map(_TRUTH_VALUES.__contains__, constants))
     if column.type in DATES:
         return b"".join(constants).count(ZERO_DATE)
     if column.type in TEXTS and b"\\0" in b"".join(constants):
@@ -60,6 +60,8 @@ def target_type(column: SourceColumn, *, has_misfits: bool, is_key: bool) -> str
         return "boolean"
     if column.type == "bit" and column.arguments in ([], ["1"]):
         return "boolean"
+    if column.type in TEXTS and column.arguments == ["0"]:
+        return "varchar(1)"
     if column.holds_json:
         return "jsonb"
     if column.unsigned and column.type in _UNSIGNED:

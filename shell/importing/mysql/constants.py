@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Final
 
 ZERO_DATE: Final = b"'0000-00-00"
+NUMBER_TYPES: Final = ("smallint", "integer", "bigint", "numeric", "real", "double")
 MYSQL_LATIN1: Final = "mysql-latin1"
 
 # MySQL's latin1 is Windows-1252, whose five unassigned bytes stand for themselves.
@@ -66,6 +67,10 @@ def converter(source_type: str | None, target_type: str, encoding: str, zone: st
         return lambda constant: None if constant.startswith(ZERO_DATE) else text(constant) + suffix
     if target_type == "uuid" and source_type == "binary":
         return lambda constant: content(constant).hex()
+    if target_type.startswith(NUMBER_TYPES):
+        return lambda constant: (
+            str(_bits(constant)) if constant.lower().startswith(_BINARY_PREFIXES) else text(constant)
+        )
     return text
 
 

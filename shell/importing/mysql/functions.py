@@ -61,6 +61,8 @@ TEMPLATES: Final[dict[str, tuple[str, str, list[Callable[[Node], Node]]]]] = {
         name: (f"{name}(a, CAST(greatest(b, 0 * b) AS int))", "text", [as_text, as_number])
         for name in ("left", "right", "repeat")
     },
+    **dict.fromkeys(["pow", "power"], (f"power(CAST(a AS {_DOUBLE}), b)", _DOUBLE, [as_number] * 2)),
+    "sqrt": (f"CASE WHEN a >= 0 THEN sqrt(CAST(a AS {_DOUBLE})) END", _DOUBLE, [as_number]),
     "char_length": ("length(a)", "int", [as_text]),
     "replace": ("replace(a, b, c)", "text", [as_text] * 3),
     "date": ("CAST(a AS date)", "date", [as_moment]),
@@ -72,7 +74,7 @@ TEMPLATES: Final[dict[str, tuple[str, str, list[Callable[[Node], Node]]]]] = {
     "uuid": ("gen_random_uuid()", "uuid", []),
 }
 # sqlglot must leave these calls as they are written.
-CALLS: Final = frozenset({*TEMPLATES, "now", "date_format", "concat", "concat_ws"})
+CALLS: Final = frozenset({*TEMPLATES, "now", "date_format", "concat", "concat_ws", "json_extract"})
 
 
 def _call(node: Node) -> Node:
@@ -94,6 +96,10 @@ def _call(node: Node) -> Node:
             picture = exp.Literal.string(re.sub(r"%.?|[^%]+", _format_part, pattern.name))
             return typed(exp.Anonymous(this="to_char", expressions=[as_moment(moment), picture]), "text")
     raise UntranslatableError(f"the function {name} is not translated")
+
+
+def _extract(node: Node) -> Node:
+    return _call(exp.Anonymous(this=node.name, expressions=[node.expression]))
 
 
 def _format_part(match: re.Match[str]) -> str:
@@ -157,9 +163,14 @@ def _quotient(node: Node) -> Node:
     return node
 
 
+def has_quotient(node: Node) -> bool:
+    """Whether a translated part of the node is a quotient of exact numbers."""
+    return any(each.meta.get("unrounded") for each in node.walk())
+
+
 def rounded(node: Node) -> Node:
     """Rounds a final result that derives from a quotient."""
-    if has_type(node, exp.DataType.Type.DECIMAL) and any(each.meta.get("unrounded") for each in node.walk()):
+    if has_type(node, exp.DataType.Type.DECIMAL) and has_quotient(node):
         return build(f"CAST(a AS {decimal(scale(node))})", decimal(scale(node)), node)
     return node
 
@@ -235,6 +246,7 @@ RULES: Final[dict[str, Callable[[Node], Node]]] = {
     "anonymous": _call,
     "cast": _cast,
     "currenttimestamp": _now,
+    "extract": _extract,
     "groupconcat": _group_concat,
     "introducer": lambda node: node.expression,
     "literal": _literal,

@@ -95,7 +95,9 @@ def as_text(node: Node) -> Node:
         return node
     if has_type(node, _TYPE.DATE):
         return build("to_char(a, 'YYYY-MM-DD')", "text", node)
-    if is_boolean(node) or is_integer(node) or has_type(node, _TYPE.DECIMAL, _TYPE.UUID):
+    if has_type(node, _TYPE.DECIMAL):
+        return build(f"CAST(CAST(a AS {decimal(scale(node))}) AS text)", "text", node)
+    if is_boolean(node) or is_integer(node) or has_type(node, _TYPE.UUID):
         return build("CAST(a AS text)", "text", as_number(node))
     raise UntranslatableError(f"it uses {node.sql('postgres')} as text")
 

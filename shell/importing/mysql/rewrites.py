@@ -6,10 +6,11 @@ from typing import Final
 from sqlglot import exp
 
 from exdbsql.shell.importing.mysql.clauses import TOKEN
-from exdbsql.shell.importing.mysql.functions import CALLS, RULES, rounded
+from exdbsql.shell.importing.mysql.functions import CALLS, RULES, has_quotient, rounded
 from exdbsql.shell.importing.mysql.operands import (
     EXACT_TEXT,
     as_condition,
+    as_moment,
     as_number,
     as_text,
     build,
@@ -18,6 +19,7 @@ from exdbsql.shell.importing.mysql.operands import (
     has_type,
     is_boolean,
     is_float,
+    is_integer,
     is_text,
     scale,
     typed,
@@ -49,6 +51,7 @@ class MySQLTranslator(Translator):
     def __init__(self) -> None:
         super().__init__("mysql", self._rewrite)
         self.sequences: dict[tuple[str, str], Name] = {}
+        self.reuses_quotients = False
 
     def parse(self, sql: str) -> Node:
         """Parses, and hides `CALLS` from sqlglot, whose translation of them differs between its versions."""
@@ -81,6 +84,7 @@ class MySQLTranslator(Translator):
             raise UntranslatableError(
                 f"{node.sql_name() if isinstance(node, exp.Func) else node.key.upper()} is not translated"
             )
+        self.reuses_quotients |= node.key in {"add", "sub", "mul", "div", "sum", "avg"} and has_quotient(node)
         exact = any(has_type(child, _TYPE.NAME) for child in node.iter_expressions())
         result = rule(node)
         return typed(result, EXACT_TEXT) if exact and is_text(result) else result
@@ -118,6 +122,8 @@ def _make_comparable(operands: list[Node]) -> None:
     operands = _convert(operands, rounded)
     if _ignores_case(operands):
         _convert(operands, _folded)
+    elif any(has_type(each, _TYPE.DATE) for each in operands):
+        _convert([each for each in operands if each.is_string], as_moment)
     elif not all(map(is_boolean, operands)):
         _convert(list(filter(is_boolean, operands)), as_number)
 
@@ -192,6 +198,15 @@ def _extreme(node: Node) -> Node:
     return _if(exp.If(this=typed(missing, "boolean"), true=exp.Null(), false=_unify(call, operands)))
 
 
+def _bound(node: Node) -> Node:
+    if _ignores_case([node.this]):
+        direction = "DESC" if node.key == "max" else "ASC"
+        return build(f"(array_agg(a ORDER BY upper(a) {direction} NULLS LAST))[1]", "text", node.this)
+    if is_boolean(node.this):
+        _convert([node.this], as_number)
+    return _transparent(node)
+
+
 def _ordered(node: Node) -> Node:
     key, query = node.this, node.parent.parent
     if isinstance(key, exp.Column) and not key.table and isinstance(query, exp.Query):
@@ -210,8 +225,9 @@ def _transparent(node: Node) -> Node:
     """Translates a node that has the type of its operand."""
     if node.key == "alias":
         _convert([node.this], rounded)
-    elif node.key in {"min", "max"} and is_boolean(node.this):
-        _convert([node.this], as_number)
+        if is_integer(node.this) and (clause := node.find_ancestor(exp.With)) and clause.recursive:
+            # Both terms need one type, and arithmetic gives bigint.
+            node.set("this", build("CAST(a AS bigint)", "bigint", node.this))
     elif stored := node.meta.get("stored as"):
         if stored == "boolean":
             return as_condition(node.this)
@@ -235,8 +251,9 @@ _RULES: Final[dict[str, Callable[[Node], Node]]] = {
     **RULES,
     **dict.fromkeys(_COMPARISONS, _comparison),
     **dict.fromkeys(_CONDITIONS, _conditions),
-    **dict.fromkeys(["alias", "paren", "subquery", "window", "min", "max", "lag", "lead", "escape"], _transparent),
+    **dict.fromkeys(["alias", "paren", "subquery", "window", "lag", "lead", "escape"], _transparent),
     **dict.fromkeys(["greatest", "least"], _extreme),
+    **dict.fromkeys(["min", "max"], _bound),
     "case": _case,
     "coalesce": lambda node: _unify(node, list(node.iter_expressions())),
     "column": _column,

@@ -6,6 +6,7 @@ created. The file saves parsing it twice.
 
 import marshal
 import os
+import re
 from collections.abc import Iterator, Sequence
 from itertools import product
 from typing import IO, Final, NamedTuple
@@ -14,13 +15,14 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.copy_text import CHUNK_BYTES, NULL, escape
 from exdbsql.shell.importing.mysql.column_types import count_misfits
-from exdbsql.shell.importing.mysql.constants import converter
+from exdbsql.shell.importing.mysql.constants import NUMBER_TYPES, converter, decode
 from exdbsql.shell.importing.mysql.definitions import SourceTable
 from exdbsql.shell.importing.mysql.script import Script
 from exdbsql.shell.importing.steps import Chunk
 
 _NULLS: Final = frozenset(map(bytes, product(b"Nn", b"Uu", b"Ll", b"Ll")))
-_NUMBER_TYPES: Final = ("smallint", "integer", "bigint", "numeric", "real", "double", "boolean")
+_VERBATIM_TYPE: Final = re.compile(r"text|character.*|jsonb?|date|time.* without time zone")
+_VERBATIM_STRINGS: Final = re.compile(r"""(?:(?:'(?!0000-)(?:[^'\\\t\n\r\ufeff\ufffd]++|\\[nr\\'"])*+'|NULL)\n)*+""")
 
 
 class Reading(NamedTuple):
@@ -36,7 +38,7 @@ class Rows:
     def __init__(self, file_name: str, spool: IO[bytes], table: SourceTable, names: list[str], width: int) -> None:
         self.names, self.width = names, width
         self.count = 0
-        self.largest: dict[str, int] = {}  # of each integer column
+        self.largest: dict[str, int] = {}  # of each column that has AUTO_INCREMENT, or may get it with its key
         self._file_name, self._spool, self._table = file_name, spool, table
         self._batches: list[tuple[int, int, Reading]] = []
         self._pending: list[tuple[bytes, ...]] = []
@@ -90,7 +92,7 @@ class Rows:
     def _examine(self, name: str, constants: Sequence[bytes]) -> None:
         if column := self._table.columns.get(name):
             self._table.misfits[name] += count_misfits(column, constants)
-            if "int" in column.type:
+            if column.auto_increment or ("int" in column.type and not self._table.keys):
                 numbers = filter(bytes.isdigit, b",".join(constants).replace(b"'", b"").split(b","))
                 self.largest[name] = max([self.largest.get(name, 0), *map(int, numbers)])
 
@@ -103,11 +105,10 @@ class Rows:
     def _fields(
         self, position: int, constants: Sequence[bytes], lines: list[int], type_name: str, reading: Reading
     ) -> list[str]:
-        joined = b",".join(constants)
-        if type_name.startswith(_NUMBER_TYPES) and not joined.translate(None, b"0123456789.,-NUL"):
-            return joined.decode().replace("NULL", NULL).split(",")
         name = self.names[position] if self.names else str(position + 1)
         column = self._table.columns.get(name.lower())
+        if not (column and column.type == "bit") and (verbatim := _verbatim(constants, type_name, reading.encoding)):
+            return verbatim
         convert = converter(column.type if column else None, type_name, *reading)
         fields: list[str] = []
         try:
@@ -121,3 +122,15 @@ class Rows:
 
     def _error(self, line: int, problem: str) -> DataError:
         return DataError(f"{self._file_name}, line {line}{problem}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT)
+
+
+def _verbatim(constants: Sequence[bytes], type_name: str, encoding: str) -> list[str] | None:
+    """Returns the fields if COPY reads all constants as MySQL does. The two share numbers and the common escapes."""
+    joined = b"\n".join(constants)
+    if type_name.startswith((*NUMBER_TYPES, "boolean")) and not joined.translate(None, b"0123456789.-NUL\n"):
+        return joined.decode().replace("NULL", NULL).split("\n")
+    if _VERBATIM_TYPE.fullmatch(type_name):
+        text = decode(joined, encoding, "replace")
+        if _VERBATIM_STRINGS.fullmatch(text + "\n"):
+            return [NULL if each == "NULL" else each[1:-1] for each in text.split("\n")]
+    return None

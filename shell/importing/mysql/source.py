@@ -23,14 +23,14 @@ from exdbsql.shell.importing.mysql.script import DumpError, Script
 from exdbsql.shell.importing.mysql.tables import TargetTable
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Options, Plan, Table
 from exdbsql.shell.importing.translation.expressions import UntranslatableError
-from exdbsql.shell.importing.translation.names import Namespace, literal, qualified, quote
+from exdbsql.shell.importing.translation.names import Namespace, qualified, quote
 from exdbsql.shell.importing.translation.views import View, translate_views
 
 _CHECK_OPTION: Final = re.compile(r"(?i)(\sWITH\s+(?:CASCADED\s+|LOCAL\s+)?CHECK\s+OPTION)$")
 _COLLATIONS: Final = Omission(
     "case-insensitive collations",
-    "case, accents and trailing spaces now count in queries and unique keys; "
-    "imported views and checks still ignore case when they compare, but not in GROUP BY, DISTINCT, UNION, min or max",
+    "case, accents and trailing spaces now count, also in unique keys, and text sorts by code point; "
+    "imported views still ignore case when they compare or sort, but not when they group or remove duplicates",
 )
 
 
@@ -69,6 +69,7 @@ class _Planner:
         self._unused_types = {key.lower() for key in options.types}
         self._omissions = list(dump.omissions)
         self._next_values: dict[tuple[Name, str], int] = {}
+        self._positions: dict[str, tuple[int, bool]] = {}
         self._targets = {name: self._target(name) for name in dump.tables}
 
     def plan(self) -> Plan:
@@ -87,6 +88,7 @@ class _Planner:
             tables=tables,
             after=after,
             next_values=self._next_values,
+            positions=self._positions,
             omissions=list(dict.fromkeys(omissions)),
         )
 
@@ -117,8 +119,7 @@ class _Planner:
             target = self._translator.sequences[name] = self._name("sequence", name)
             sql = f"CREATE SEQUENCE {qualified(target)}{sequence.options}"
             if sequence.position:
-                value, used = sequence.position
-                sql += f";\nSELECT setval({literal(qualified(target))}, {value}, {used})"
+                self._positions[qualified(target)] = sequence.position
             yield Definition(f'sequence "{name[1]}"', sql)
 
     def _table(self, name: SourceName, table: TargetTable) -> Table:
@@ -190,6 +191,8 @@ class _Planner:
                 yield Omission("time zone", "the dump names none, so its timestamps are read as UTC")
             if not table.columns:
                 yield Omission("rows without CREATE TABLE", "any zero dates become NULL")
+        if self._translator.reuses_quotients:
+            yield Omission("division", "calculations use unrounded quotients, so their last digits can differ")
         for difference, labels in columns.items():
             yield Omission(f"column{'s' * (len(labels) > 1)} {', '.join(labels)}", difference)
         for names in self._names.values():

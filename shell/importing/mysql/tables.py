@@ -8,7 +8,7 @@ from typing import Final
 
 from exdbsql.shell.importing.mysql.clauses import Clauses
 from exdbsql.shell.importing.mysql.column_types import DATES, TEXTS, count_misfits, target_type, type_difference
-from exdbsql.shell.importing.mysql.constants import converter
+from exdbsql.shell.importing.mysql.constants import NUMBER_TYPES, converter
 from exdbsql.shell.importing.mysql.definitions import SourceColumn, SourceTable
 from exdbsql.shell.importing.mysql.operands import ENUM_TEXT, EXACT_TEXT
 from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
@@ -152,10 +152,11 @@ class TargetTable:
         if column.type == "enum" and target.type == "text":
             # Outside strict mode, MySQL stores an invalid label as ''.
             return f"{name} IN ({labels}, '')" if self._has_misfits(column) else f"{name} IN ({labels})"
+        if column.arguments == ["0"] and target.type == "varchar(1)":
+            return f"{name} = ''"
         if column.type == "set" and target.type == "text":
             return f"string_to_array({name}, ',') <@ ARRAY[{labels}]"
-        is_number = target.type.startswith(("smallint", "integer", "bigint", "numeric", "real", "double"))
-        return f"{name} >= 0" if column.unsigned and is_number else None
+        return f"{name} >= 0" if column.unsigned and target.type.startswith(NUMBER_TYPES) else None
 
     def _subject(self, kind: str, column: SourceColumn) -> str:
         return f'{kind} "{self.source.name}.{column.name}"'

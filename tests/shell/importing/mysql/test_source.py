@@ -1,0 +1,172 @@
+"""Imports dumps that mariadb-dump 10.11 and mysqldump 9.6 wrote, and small scripts in other styles."""
+
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
+from pathlib import Path
+
+import pytest
+
+import exdbsql
+from exdbsql.shell.importing.mysql import script
+
+HERE = Path(__file__).parent
+TABLE = "CREATE TABLE t (id int PRIMARY KEY, v text);\n"
+
+
+@pytest.fixture(params=["mariadb-dump.sql", "mysqldump.sql"])
+def dump(request):
+    return (HERE / request.param).read_bytes()
+
+
+def test_values_and_omissions(importer, dump):
+    omissions = importer.load(dump)
+    bio = "a\tb\nc\r\\n ' \" ),( NULL; /* 😀 \x1a \\"
+    assert importer.rows("SELECT * FROM customer ORDER BY id") == [
+        (1, "Zoë", bio, True, "large", datetime(2024, 1, 1, 10, tzinfo=UTC)),
+        (2, "adam", None, False, "small", None),
+        (3, "NULL", "", True, "it's", None),
+    ]
+    assert importer.rows("SELECT big, flag, one, bits::text, tags, doc->>'a', born, ratio FROM odd ORDER BY id") == [
+        (2**64 - 1, 2, True, "1000100111", "a,b", 'b"c', 1999, 1e-300),
+        (0, 0, False, "0000000000", "", None, None, -0.1),
+    ]
+    assert importer.rows("SELECT clock, span, day, raw, nul, padded FROM odd ORDER BY id") == [
+        (time(23, 59, 59), -timedelta(hours=838, seconds=1.5), None, b"\0\xff'\\\n\r\x1a\")", b"a\0b", 42),
+        (None, timedelta(hours=1), date(2024, 2, 29), b"", b"plain", None),
+    ]
+    assert importer.rows("SELECT * FROM sales JOIN best USING (name)") == [("Zoë", 2, Decimal("23.48"), 4.5, 2, "2+1")]
+    assert omissions.keys() - {'column "odd.doc"'} == {
+        *('trigger "tidy"', 'event "nightly"', 'procedure "fill"', 'index "words" of "Customer"', 'view "sounds"'),
+        *(f'column "{name}"' for name in ("Customer.size", "odd.nul", "odd.day", "odd.padded", "order.id")),
+        "case-insensitive collations",
+    }
+
+
+def test_definitions_take_effect(importer, dump):
+    importer.load(dump)
+    rows = importer.rows
+    assert rows("INSERT INTO customer (name) VALUES ('0123456789a') RETURNING id, active, size") == [
+        (41, True, "small")
+    ]
+    assert rows('INSERT INTO "order" DEFAULT VALUES RETURNING id, total, placed IS NULL') == [(4, -1.5, False)]
+    assert rows("UPDATE customer SET bio = bio WHERE id = 2 RETURNING changed IS NULL") == [(True,)]
+    assert rows("UPDATE customer SET bio = 'x' WHERE id = 2 RETURNING changed IS NULL") == [(False,)]
+    assert rows("SELECT col_description('customer'::regclass, 2)") == [("It's; a name",)]
+    for refused in (
+        "INSERT INTO customer (name) VALUES ('0123456789b')",
+        "UPDATE customer SET size = 'huge'",
+        "UPDATE odd SET tags = 'a,c'",
+        "UPDATE odd SET big = -1",
+        'UPDATE "order" SET quantity = 0',
+        'UPDATE "order" SET customer = 99',
+    ):
+        with pytest.raises(exdbsql.IntegrityError):
+            importer.connection.execute(refused)
+    importer.connection.execute("DELETE FROM customer")
+    assert rows('SELECT id FROM "order"') == [(4,)]
+
+
+def test_a_truncated_dump_is_refused(importer, dump):
+    for end in [*range(1000, len(dump) - 600, 997), dump.index(b"UNLOCK TABLES"), dump.index(b"adam")]:
+        with pytest.raises(exdbsql.DataError, match=r"dump.sql, line \d+: the dump is incomplete"):
+            importer.load(dump[:end])
+
+
+def test_rows_and_comments_span_blocks(importer, monkeypatch):
+    monkeypatch.setattr(script, "BLOCK_BYTES", 7)
+    rows = [(n, "');\n" * (n * 37 % 900)) for n in range(200)]
+    values = ", -- next\n".join("({}, '{}')".format(n, text.replace("'", "''")) for n, text in rows)
+    importer.load(f"{TABLE}/* {'; ' * 3000} */ INSERT /* ; */ INTO t VALUES {values};")
+    assert importer.rows("SELECT * FROM t ORDER BY id") == rows
+
+
+def test_keys_follow_the_rows_as_in_phpmyadmin(importer):
+    omissions = importer.load("""
+        SET time_zone = "+02:00";
+        START TRANSACTION;
+        CREATE TABLE `t` (`id` int(11) NOT NULL, `up` int(11), `at` timestamp NULL) ENGINE=InnoDB;
+        INSERT INTO `t` (`id`, `up`, `at`) VALUES
+        (0x31, NULL, '2024-01-01 02:00:00');
+        CREATE TABLE `v` (`id` int(11));
+        DROP TABLE IF EXISTS `v`;
+        CREATE ALGORITHM=UNDEFINED DEFINER=`a`@`%` SQL SECURITY DEFINER VIEW `v` AS SELECT `id`, `at` FROM `t` ;
+        ALTER TABLE `t` ADD PRIMARY KEY (`id`), ADD KEY `up` (`up`) USING BTREE;
+        ALTER TABLE `t` MODIFY `id` int(11) NOT NULL AUTO_INCREMENT, AUTO_INCREMENT=70;
+        ALTER TABLE `t` ADD CONSTRAINT `f` FOREIGN KEY (`up`) REFERENCES `t` (`id`);
+        COMMIT;
+    """)
+    assert not omissions
+    assert importer.rows("SELECT * FROM v") == [(49, datetime(2024, 1, 1, tzinfo=UTC))]
+    assert importer.rows("INSERT INTO t (up) VALUES (49) RETURNING id") == [(70,)]
+
+
+@pytest.mark.parametrize(
+    ("head", "codec", "option"),
+    [
+        ("/*!40101 SET NAMES latin1 */;", "cp1252", None),
+        ("", "cp1252", "cp1252"),
+        ("", "utf-16", None),
+        ("", "utf-8-sig", None),
+    ],
+)
+def test_encodings(importer, head, codec, option):
+    importer.load(f"{head}{TABLE}INSERT INTO t VALUES (1,'é€');".encode(codec), encoding=option)
+    assert importer.rows("SELECT v FROM t") == [("é€",)]
+
+
+def test_names_that_collide_or_are_too_long_are_changed(importer):
+    omissions = importer.load(f"CREATE TABLE T (a int); CREATE TABLE t (xmin int, `{'é' * 40}` int);")
+    assert importer.rows(f"SELECT xmin_2, {'é' * 31} FROM t_2") == []
+    assert len(omissions) == 3
+
+
+def test_case_and_types_can_be_chosen(importer):
+    dump = "CREATE TABLE T (Born date); INSERT INTO T VALUES ('1999-00-00'); CREATE VIEW V AS SELECT Born FROM T;"
+    with pytest.raises(exdbsql.ProgrammingError, match='no column "died"'):
+        importer.load(dump, types={"died": "text"})
+    importer.load(dump, keep_case=True, types={"t.born": "text"})
+    assert importer.rows('SELECT "Born" FROM "V"') == [("1999-00-00",)]
+
+
+def test_client_commands_and_unknown_clauses_are_listed(importer):
+    assert importer.load("source other.sql;\nCREATE TABLE t (a int) /*!50100 PARTITION BY HASH (a) */;") == {
+        "line 1": "not run: source other.sql",
+        'table "t"': "PARTITION BY HASH (a) is left out",
+    }
+
+
+@pytest.mark.parametrize(
+    ("statement", "message"),
+    [
+        (b"INSERT INTO t VALUES (1,'a'),\n('x','b');", r"line 3.*\bid\b"),
+        (b"INSERT INTO t VALUES (1,'a'),\n(2,'\xe9');", 'line 3, column "v".*--encoding'),
+        (b"INSERT INTO t VALUES (1,'a'),\n(2);", "line 3: expected a row of 2 constants, but found 1"),
+        (b"INSERT INTO t VALUES (1,now());", "only rows of constants"),
+        (b"INSERT INTO t VALUES (1,'a') ON DUPLICATE KEY UPDATE v = 1;", "only rows of constants"),
+        (b"INSERT INTO t SELECT 1, 2;", "only rows of constants"),
+        (b"INSERT INTO t (w) VALUES (1);", 'no column "w"'),
+        (b"INSERT INTO u VALUES (1);", "does not define that table"),
+        (b"DELETE FROM t;", "line 2: DELETE cannot be imported"),
+        (b"SET NAMES sjis; INSERT INTO t VALUES (1,'');", '"sjis" is not supported'),
+    ],
+)
+def test_errors_name_their_cause(importer, statement, message):
+    with pytest.raises(exdbsql.DataError, match=message):
+        importer.load(TABLE.encode() + statement)
+
+
+def test_escapes_have_the_meaning_of_mysql(importer):
+    texts = {
+        r"'\'\"\\N\n\r'": "'\"\\N\n\r",
+        r"'\N'": "N",
+        r"'\x41\1\v'": "x411v",
+        r"'\%\b\t'": "\\%\b\t",
+        '"a""b\'\'"': "a\"b''",
+        "'NULL'": "NULL",
+        "'\ufeff'": "\ufeff",
+        "0x41": "A",
+        "null": None,
+    }
+    columns = ", ".join(f"c{n} text" for n in range(len(texts)))
+    importer.load(f"CREATE TABLE t ({columns}, z char(0)); INSERT INTO t VALUES ({','.join(texts)}, '');")
+    assert importer.rows("SELECT * FROM t") == [(*texts.values(), "")]
