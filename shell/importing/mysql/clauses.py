@@ -11,7 +11,7 @@ from exdbsql.shell.importing.mysql.constants import content
 from exdbsql.shell.importing.mysql.script import DumpError
 
 TOKEN: Final = re.compile(
-    r"""(?:[bBxX]?'(?:[^'\\]|\\.)*+')++|(?:"(?:[^"\\]|\\.)*+")++|(?:`[^`]*+`)++"""
+    r"""(?>[bBxX]?'(?>[^'\\]|\\.)*+')++|(?>"(?>[^"\\]|\\.)*+")++|(?>`[^`]*+`)++"""
     r"|[-+]?\d+(?:\.\d*)?(?:[eE][-+]?\d+)?(?!\w)|[\w$@]+|\S",
     re.DOTALL,
 )

@@ -112,7 +112,7 @@ class SourceTable:
         if kind:
             clauses.accept("KEY")
             body = clauses.group() or quoted
-            if body == f"json_valid({quoted})":
+            if body in {f"json_valid({quoted})", f"json_valid({column.name})"}:
                 column.holds_json = True
             else:
                 self.keys.append(Key(kind, "", body))

@@ -66,6 +66,8 @@ class Dump:
         self._end_insert()
         if self._variables.unrestored:
             raise DumpError("the dump is incomplete: its closing SET statements are missing")
+        if not (self.tables or self.views or self.sequences or self.omissions):
+            raise DumpError("the dump has no tables")
         self._drop_system_databases()
 
     def _run(self, statement: bytes) -> None:

@@ -220,7 +220,7 @@ def _trim(node: Node) -> Node:
 
 def _cast(node: Node) -> Node:
     name = node.to.this.name
-    if (is_text(node) or name == "CHARACTER_SET") and not node.to.expressions:
+    if is_text(node) and not node.to.expressions:
         return as_text(node.this)
     if name == "DATE":
         return build("CAST(a AS date)", "date", as_moment(node.this))

@@ -1,5 +1,6 @@
 """Gives MySQL's expressions their meaning in the target. A construct without a rule is refused."""
 
+import re
 from collections.abc import Callable
 from typing import Final
 
@@ -61,6 +62,11 @@ class MySQLTranslator(Translator):
         tree = super().parse(hidden)
         for call in tree.find_all(exp.Anonymous):
             call.set("this", call.name.removeprefix(_CALL_PREFIX))
+        for cast in tree.find_all(exp.Cast):
+            if re.fullmatch(r"(?:CHAR )?CHARACTER SET[ =]utf8\w*", cast.to.sql("mysql")):
+                cast.set("to", exp.DataType.build("text"))
+            elif not isinstance(cast.to, exp.DataType):
+                raise UntranslatableError("a change of character set is not translated")
         for select in tree.find_all(exp.Select):
             _flatten_joins(select)
         return tree

@@ -22,7 +22,7 @@ from exdbsql.shell.importing.steps import Chunk
 
 _NULLS: Final = frozenset(map(bytes, product(b"Nn", b"Uu", b"Ll", b"Ll")))
 _VERBATIM_TYPE: Final = re.compile(r"text|character.*|jsonb?|date|time.* without time zone")
-_VERBATIM_STRINGS: Final = re.compile(r"""(?:(?:'(?!0000-)(?:[^'\\\t\n\r\ufeff\ufffd]++|\\[nr\\'"])*+'|NULL)\n)*+""")
+_VERBATIM_STRINGS: Final = re.compile(r"""(?>(?:'(?!0000-)(?>[^'\\\t\n\r\ufeff\ufffd]++|\\[nr\\'"])*+'|NULL)\n)*+""")
 
 
 class Reading(NamedTuple):

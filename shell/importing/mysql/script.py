@@ -13,16 +13,16 @@ from typing import Final
 BLOCK_BYTES: Final = 256 * 1024
 _LOOKAHEAD_BYTES: Final = 1024
 
-_STRING: Final = rb"""(?:'[^'\\]*+(?:(?:\\.|'')[^'\\]*+)*+'|"[^"\\]*+(?:(?:\\.|"")[^"\\]*+)*+")"""
-_NAME: Final = rb"(?:`[^`]*+`)++"
-_COMMENT: Final = rb"(?:--(?!\S)|\#)[^\n]*+|/\*(?:M?!999999|(?!M?!)).*?\*/"
-_NUMBER: Final = rb"[-+]?+(?:\d++\.?+\d*+|\.\d++)(?:[eE][-+]?\d++)?+"
-_VALUE: Final = rb"\s*+(?:_binary\s*+)?+(%b|%b|(?i:NULL|TRUE|FALSE|0x[0-9a-f]*+|x'[0-9a-f]*+'|b'[01]*+'))\s*+" % (
+_STRING: Final = rb"""(?:'[^'\\]*+(?>(?:\\.|'')[^'\\]*+)*+'|"[^"\\]*+(?>(?:\\.|"")[^"\\]*+)*+")"""
+_NAME: Final = rb"(?>`[^`]*+`)++"
+_COMMENT: Final = rb"(?:--(?!\S)|\#)[^\r\n]*+|/\*(?:M?!999999|(?!M?!)).*?\*/"
+_NUMBER: Final = rb"[-+]?+(?:\d++\.?+\d*+|\.\d++)(?>[eE][-+]?\d++)?+"
+_VALUE: Final = rb"\s*+(?>_binary\s*+)?+(%b|%b|(?i:NULL|TRUE|FALSE|0x[0-9a-f]*+|x'[0-9a-f]*+'|b'[01]*+'))\s*+" % (
     _STRING,
     _NUMBER,
 )
-_ANY_ROW: Final = re.compile(rb"""\s*+\((?:%b|[^'")]++)*+\)\s*+\S""" % _STRING, re.DOTALL)
-_BLANK: Final = re.compile(rb"(?:\s++|%b|%b)*+" % (_COMMENT, codecs.BOM_UTF8), re.DOTALL)
+_ANY_ROW: Final = re.compile(rb"""\s*+\((?>%b|[^'")]++)*+\)\s*+\S""" % _STRING, re.DOTALL)
+_BLANK: Final = re.compile(rb"(?>\s++|%b|%b)*+" % (_COMMENT, codecs.BOM_UTF8), re.DOTALL)
 _DELIMITER: Final = re.compile(rb"(?i)delimiter[ \t]+(\S+)")
 _INSERT: Final = re.compile(rb"""(?i)(?:INSERT|REPLACE)\b(?:%b|[\w\s.,()])*?\bVALUES?(?=\s*\()""" % _NAME)
 

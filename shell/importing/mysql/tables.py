@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 from textwrap import shorten
 from typing import Final
 
+from sqlglot import exp
+
 from exdbsql.shell.importing.mysql.clauses import Clauses
 from exdbsql.shell.importing.mysql.column_types import DATES, TEXTS, count_misfits, target_type, type_difference
 from exdbsql.shell.importing.mysql.constants import NUMBER_TYPES, converter
@@ -138,8 +140,9 @@ class TargetTable:
             self.after.append(Definition(self._subject("default of", column), alter))
 
     def _generation(self, column: SourceColumn, target: Column) -> str:
-        for other in self.source.columns.values():
-            if f"`{other.name}`" in column.generated and (other.generated or other.type == "timestamp"):
+        for reference in self.translator.parse(column.generated).find_all(exp.Column):
+            other = self.source.columns.get(reference.name.lower())
+            if other and (other.generated or other.type == "timestamp"):
                 raise UntranslatableError("it reads a generated column or a timestamp")
         value = self.translator.value(column.generated, self.relation, target.type)
         if _NOT_IMMUTABLE.search(value):

@@ -22,6 +22,9 @@ from exdbsql.shell.importing.translation.names import quote
 
 Node: TypeAlias = Any  # The base class of sqlglot's nodes differs between the supported versions.
 
+# The rewrite of a column may need the rewritten subquery that it comes from.
+_SOURCES_FIRST = {"with": -3, "from": -2, "join": -1}
+
 
 class UntranslatableError(Exception):
     """A construct has no translation with the same meaning. The message is the reason of an `Omission`."""
@@ -120,7 +123,7 @@ class Translator:
         return annotate_types(qualify(tree, dialect=self.dialect, schema=schema), schema=schema, dialect=self.dialect)
 
     def _rewritten(self, node: Node) -> Node:
-        for child in list(node.iter_expressions()):
+        for child in sorted(node.iter_expressions(), key=lambda each: _SOURCES_FIRST.get(each.key, 0)):
             # A rewrite may move the child into a new node, which changes its position.
             key, index = child.arg_key, child.index
             replacement = self._rewritten(child)

@@ -19,7 +19,7 @@ def run():
     """Starts a server with the database shop, and returns a function that runs a client program."""
     with tempfile.TemporaryDirectory() as folder:
         socket = Path(folder, "socket")
-        flags = ["--no-defaults", f"--datadir={folder}/data", f"--user={getpass.getuser()}"]
+        flags = ["--no-defaults", f"--datadir={folder}/data", f"--tmpdir={folder}", f"--user={getpass.getuser()}"]
 
         def client(program, *arguments, sql=""):
             command = [program, "--no-defaults", f"--socket={socket}", "--default-character-set=utf8mb4", *arguments]

@@ -1,6 +1,6 @@
 """Imports dumps that mariadb-dump 10.11 and mysqldump 9.6 wrote, and small scripts in other styles."""
 
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, date, datetime, time
 from decimal import Decimal
 from pathlib import Path
 
@@ -30,9 +30,9 @@ def test_values_and_omissions(importer, dump):
         (2**64 - 1, 2, True, "1000100111", "a,b", 'b"c', 1999, 1e-300),
         (0, 0, False, "0000000000", "", None, None, -0.1),
     ]
-    assert importer.rows("SELECT clock, span, day, raw, nul, padded FROM odd ORDER BY id") == [
-        (time(23, 59, 59), -timedelta(hours=838, seconds=1.5), None, b"\0\xff'\\\n\r\x1a\")", b"a\0b", 42),
-        (None, timedelta(hours=1), date(2024, 2, 29), b"", b"plain", None),
+    assert importer.rows("SELECT clock, span::text, day, raw, nul, padded FROM odd ORDER BY id") == [
+        (time(23, 59, 59), "-838:00:01.5", None, b"\0\xff'\\\n\r\x1a\")", b"a\0b", 42),
+        (None, "01:00:00", date(2024, 2, 29), b"", b"plain", None),
     ]
     assert importer.rows("SELECT * FROM sales JOIN best USING (name)") == [("Zoë", 2, Decimal("23.48"), 4.5, 2, "2+1")]
     assert omissions.keys() - {'column "odd.doc"'} == {
@@ -147,6 +147,7 @@ def test_client_commands_and_unknown_clauses_are_listed(importer):
         (b"INSERT INTO t (w) VALUES (1);", 'no column "w"'),
         (b"INSERT INTO u VALUES (1);", "does not define that table"),
         (b"DELETE FROM t;", "line 2: DELETE cannot be imported"),
+        (b"DROP TABLE t;", "the dump has no tables"),
         (b"SET NAMES sjis; INSERT INTO t VALUES (1,'');", '"sjis" is not supported'),
     ],
 )
