@@ -5,6 +5,7 @@ position, so ``(?>ab?c)*+`` is correct. Unlike ``(?>(?:ab?c)*)``, it needs no me
 a capturing group below a possessive quantifier can raise SystemError.
 """
 
+import os
 import re
 from importlib import import_module
 from pathlib import Path
@@ -48,7 +49,7 @@ def test_the_source_has_no_faulty_group():
                 constants = vars(import_module(f"exdbsql.{name}")).values()
                 texts = [
                     re.sub(r"\[$", "", source, flags=re.MULTILINE),
-                    *(one.pattern for one in constants if isinstance(one, re.Pattern)),
+                    *(os.fsdecode(one.pattern) for one in constants if isinstance(one, re.Pattern)),
                 ]
                 faults += [(name, group) for text in texts for group in faulty_groups(text)]
     assert faults == []
