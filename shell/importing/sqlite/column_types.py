@@ -44,6 +44,7 @@ _BOOLEAN: Final = Candidate("boolean", "typeof(@) <> 'blob' AND lower(@) IN ('0'
 _JSON: Final = Candidate("json", f"{_TEXT.condition} AND json_valid(@)")
 _JSONB: Final = Candidate("jsonb", rf"{_JSON.condition} AND NOT instr(@, '\u0000')")
 _UUID: Final = Candidate("uuid", _matching("(?i)[0-9a-f]{8}(-?[0-9a-f]{4}){4}[0-9a-f]{8}"))
+_DATE: Final = Candidate("date", "date(julianday(@)) IS @ COLLATE BINARY AND @ > '0001-'")
 _TIMESTAMPS: Final = (
     _moment("timestamp", f"{_DAY}([ T]{_CLOCK})?"),
     _moment("timestamptz", f"{_DAY}([ T]{_CLOCK}{_ZONE})?"),
@@ -64,7 +65,7 @@ _BY_DECLARATION: Final[Mapping[str, Sequence[Candidate]]] = {
     r"^bool": [_BOOLEAN],
     r"^timestamp(tz|.* with time zone)": _ZONED,
     r"^(datetime|timestamp)": _TIMESTAMPS,
-    r"^date$": [_moment("date", _DAY), *_TIMESTAMPS],
+    r"^date$": [_DATE, *_TIMESTAMPS],
     r"^time\b": [Candidate("time", _matching(_CLOCK))],
     r"^jsonb$": [_JSONB],
     r"^json$": [_JSON],
@@ -92,7 +93,9 @@ def declared_candidates(declaration: str, *, django: bool) -> Sequence[Candidate
         return [Candidate(f"varchar({match[1]})", f"length(@) <= {match[1]} AND {_TEXT.condition}")]
     if match := re.match(r"(?:dec|num)\w*\s*\(\s*([1-9]\d?)\s*(?:,\s*(\d\d?)\s*)?\)", declaration):
         precision, scale = int(match[1]), int(match[2] or 0)
-        fits = f"{_NUMERIC.condition} AND fits_numeric(@, {precision}, {scale})"
+        unit = f"1e{min(scale, 22)}"  # Higher powers of ten are not exact.
+        fits = f"{_NUMERIC.condition} AND abs(@ + 0.0) < 1e{precision - scale}"
+        fits += f" AND (typeof(@) = 'integer' OR round(@ * {unit}) / {unit} = @)"
         return [Candidate(f"numeric({precision},{scale})", fits)]
     return next((found for pattern, found in _BY_DECLARATION.items() if re.search(pattern, declaration)), ())
 
@@ -134,8 +137,5 @@ def define_conditions(database: Database, encoding: str) -> None:
         except ValueError:
             return False
 
-    def fits_numeric(value: float, precision: int, scale: int) -> bool:
-        return bool(abs(value) < 10 ** (precision - scale)) and round(value, scale) == value
-
-    for function in (is_text, matches, is_moment, fits_numeric):
+    for function in (is_text, matches, is_moment):
         database.connection.create_function(function.__name__, -1, function)

@@ -19,7 +19,9 @@ class Database:
 
     def __init__(self, path: Path, uri: str) -> None:
         self.path = path
-        self.connection = sqlite3.connect(uri, uri=True, isolation_level=None, check_same_thread=False)
+        self.connection = sqlite3.connect(
+            uri, uri=True, isolation_level=None, check_same_thread=False, cached_statements=0
+        )
         self.virtual_tables: set[str] = set()  # folded
         self._collations = {"binary", "nocase", "rtrim"}
 

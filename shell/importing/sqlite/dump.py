@@ -17,6 +17,10 @@ _BLANK: Final = re.compile(rf"(?:\s+|{_COMMENT})*+", re.DOTALL)
 _TO_SEMICOLON: Final = re.compile(
     rf"""(?:[^;'"`\[/-]++|'[^']*+'|"[^"]*+"|`[^`]*+`|\[[^\]]*+\]|{_COMMENT}|-(?!-)|/(?!\*))*+;""", re.DOTALL
 )
+# A dump has one line for each row. SQLite runs them faster as one statement.
+_ROW: Final = r"\([\w,.+-]*+(?:'[^'\n]*+'[\w,.+-]*+)*\);"
+_INSERT: Final = r'INSERT INTO (?:\w+|"[^"\n]+") VALUES'
+_INSERTS: Final = re.compile(rf"\n({_INSERT}){_ROW}(?:\n\1{_ROW}){{1,499}}")
 _KIND: Final = re.compile(
     r"(?P<catalog>INSERT INTO sqlite_(?:master|schema)\(.*CREATE VIRTUAL)|(?P<virtual>CREATE\s+VIRTUAL\b)"
     r"|(?P<skipped>ANALYZE\b|VACUUM\s*;|CREATE TABLE (?:IF NOT EXISTS )?\W?sqlite_)"
@@ -35,12 +39,11 @@ def restore(database: Database, encoding: str | None) -> None:
     connection.create_function("unistr", 1, _unistr, deterministic=True)
     connection.set_authorizer(_authorize)
     with _open(database.path, encoding) as file:
-        for line, sql in _statements(file):
-            try:
-                _run(database, sql)
-            except (sqlite3.Error, ValueError) as error:
-                cause = "an imported file cannot open files or load modules" if "authoriz" in str(error) else error
-                raise DataError(f"{database.path}, line {line}: {cause}") from error
+        for line, sql, prefix in _statements(file):
+            if prefix:
+                _run_inserts(database, line, sql, prefix)
+            else:
+                _run_at(database, line, sql)
     if connection.in_transaction:
         raise DataError(f"{database.path}: the dump is incomplete, because it ends before its COMMIT")
     connection.set_authorizer(None)
@@ -62,17 +65,17 @@ def _open(path: Path, encoding: str | None) -> TextIO:
     return path.open(encoding=encoding, errors="surrogateescape", newline=None if b"\r" in head else "")
 
 
-def _statements(file: TextIO) -> Iterator[tuple[int, str]]:
-    """Yields each statement with the number of its first line."""
+def _statements(file: TextIO) -> Iterator[tuple[int, str, str]]:
+    """Yields the line and text of each statement. A run of INSERTs comes as one, with their common prefix."""
     text, line = "", 1
     while block := file.read(max(BLOCK_CHARACTERS, len(text))):
         text += block
         start = end = 0
-        while match := _TO_SEMICOLON.match(text, end):
+        while match := (start == end and _INSERTS.match(text, end)) or _TO_SEMICOLON.match(text, end):
             end = match.end()
             first, sql = _trimmed(line, text[start:end])
             if sql[:6].upper() != "CREATE" or sqlite3.complete_statement(_UNDECODED.sub("_", sql).replace("\0", "")):
-                yield first, sql
+                yield first, sql, match[1] if match.lastindex else ""
                 start, line = end, first + sql.count("\n")
         text = text[start:]
     line, sql = _trimmed(line, text.rstrip("\x1a") + "\n")
@@ -83,6 +86,23 @@ def _statements(file: TextIO) -> Iterator[tuple[int, str]]:
 def _trimmed(line: int, text: str) -> tuple[int, str]:
     sql = _BLANK.sub("", text, count=1)
     return line + text.count("\n", 0, len(text) - len(sql)), sql
+
+
+def _run_inserts(database: Database, line: int, sql: str, prefix: str) -> None:
+    try:
+        _execute(database, sql.replace(f";\n{prefix}", ","))
+    except (sqlite3.Error, ValueError):
+        for number, single in enumerate(sql.split("\n"), line):  # to find the line at fault
+            _run_at(database, number, single)
+
+
+def _run_at(database: Database, line: int, sql: str) -> None:
+    try:
+        _run(database, sql)
+    except (sqlite3.Error, ValueError) as error:
+        refused = str(error).startswith(("not authorized", "authorization denied"))
+        cause = "an imported file cannot open files or load modules" if refused else error
+        raise DataError(f"{database.path}, line {line}: {cause}") from error
 
 
 def _run(database: Database, sql: str) -> None:

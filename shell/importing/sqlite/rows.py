@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 from operator import call
 from typing import Final
 
-from exdbsql.shell.importing.copy_text import encode_lines, field
+from exdbsql.shell.importing.copy_text import encode_lines, escape, field
 from exdbsql.shell.importing.sqlite.database import Database, reporting
 from exdbsql.shell.importing.sqlite.syntax import quoted
 from exdbsql.shell.importing.steps import Chunk
@@ -33,6 +33,8 @@ def _encoder(type_name: str) -> Callable[[object], str]:
 
 
 def _text(value: object) -> str:
+    if isinstance(value, str):
+        return escape(value)
     return field(value.decode(errors="surrogateescape") if isinstance(value, bytes) else value)
 
 
@@ -53,8 +55,8 @@ def _interval(value: object) -> str:
 
 def _moment(value: object) -> str:
     """A number is a Julian day, or Unix time in seconds or milliseconds."""
-    if not isinstance(value, int | float):
-        return field(value)
+    if isinstance(value, str) or not isinstance(value, int | float):
+        return _text(value)
     if isinstance(value, float) and _FIRST_JULIAN_DAY <= value < _LAST_JULIAN_DAY:
         return str(_EPOCH + timedelta(milliseconds=round((value - _EPOCH_JULIAN_DAY) * 86_400_000)))
     try:

@@ -8,6 +8,11 @@ install() {
 . "$SOURCE/../jupyterhub/hub.sh"
 cp "$SOURCE/../jupyterhub/jupyterhub_config.py" .
 
+# The hub lists the scopes of a token in a random order.
+without_scopes() {
+    sed 's/"scopes": [^]]*]//' reply
+}
+
 SQLALCHEMY_URL=sqlite:///jupyterhub.sqlite
 TOKEN=$(jupyterhub token ann | tail -1)
 start
@@ -16,7 +21,7 @@ api POST /groups/crew '{"users":["bob","cy"]}'
 api POST /users/bob/tokens '{"note":"laptop","expires_in":3600}'
 api POST /users/bob/activity '{"last_activity":"2024-05-01T10:00:00Z"}'
 api GET /users/bob/tokens
-mv reply tokens
+without_scopes >tokens
 stop
 
 exdbsql import jupyterhub.sqlite "$URL"
@@ -25,7 +30,7 @@ for node in 0 1 2; do
     start_on $node
     [ $node != 2 ] || kill_node 0
     api GET /users/bob/tokens
-    diff reply tokens
+    without_scopes | diff - tokens
     api GET /users/bob
     grep -q 2024-05-01T10:00:00 reply
     api POST /users/new$node

@@ -38,6 +38,12 @@ def test_statements_span_blocks(migration, monkeypatch, encoding, newline):
     check(migration, SCRIPT.replace("\n", newline).encode(encoding))
 
 
+def test_consecutive_inserts_keep_text_that_looks_like_one(migration):
+    values = ["a", "b;", "c);\nINSERT INTO t VALUES(", "d", "e"]
+    migration.dump("CREATE TABLE t (v);" + "".join(f"\nINSERT INTO t VALUES('{value}');" for value in values))
+    assert migration.rows("TABLE t") == [(value,) for value in values]
+
+
 def test_escapes_and_invalid_text(migration):
     migration.dump(b"CREATE TABLE t (a, b); INSERT INTO t VALUES (unistr('a\\u000a\\\\u0041'), '\xe4''');")
     assert migration.rows("TABLE t") == [("a\n\\u0041", b"\xe4'")]
@@ -50,6 +56,7 @@ def test_escapes_and_invalid_text(migration):
         ("INSERT INTO t VALUES ('a;", "line 2: .* ends inside a statement"),
         ("BEGIN; ROLLBACK; -- due to errors", "line 2: the dump is incomplete"),
         ("\nINSERT INTO u VALUES (1);", "line 3: no such table: u"),
+        ("INSERT INTO t VALUES(1);\nINSERT INTO t VALUES(1,2);", "line 3: .* 2 values"),
         ("ATTACH '{other}' AS other;", "cannot open files"),
         ("VACUUM INTO '{other}';", "cannot open files"),
         ("SELECT load_extension('{other}');", "cannot open files"),
