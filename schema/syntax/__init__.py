@@ -1,4 +1,4 @@
 """The SQL front end: text to a typed syntax tree (`nodes`), through `parse`.
 
-This is the only package that imports sqlglot. It may import `schema.base`.
+This package may import `schema.base`.
 """

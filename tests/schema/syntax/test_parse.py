@@ -101,10 +101,19 @@ def test_a_syntax_error_has_its_position(marked):
     assert (raised.value.sqlstate, raised.value.position) == ("42601", marked.index("^"))
 
 
-def test_a_clause_that_sqlglot_would_drop_is_an_error():
+@pytest.mark.parametrize(
+    "outline",
+    ["update set set", "update from set", "delete where using", "select where from", "select union select from into"],
+)
+def test_a_repeated_or_misplaced_clause_is_an_error(outline):
     with pytest.raises(MisplacedClause) as raised:
-        arrange(("update", "set", "set"))
-    assert raised.value.position == 1
+        arrange(tuple(outline.split()))
+    assert raised.value.position == outline.count(" ")
+
+
+def test_the_options_of_the_last_operand_apply_to_the_set_operation():
+    operands, whole = arrange(("select", "limit", "union", "select", "order", "where"))
+    assert (operands, whole) == (({"select": 0, "limit": 1}, {"select": 3, "where": 5}), {"order": 4})
 
 
 def test_scrambled_statements_raise_only_our_errors():
