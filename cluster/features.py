@@ -10,10 +10,10 @@ import json
 import logging
 from collections.abc import Iterable
 from contextlib import suppress
-from importlib.metadata import version
 from pathlib import Path
 from typing import Final
 
+from exdbsql.schema.base.version import PACKAGE_VERSION
 from exdbsql.schema.errors import NotSupportedError
 
 log = logging.getLogger("exdbsql.cluster")
@@ -54,7 +54,7 @@ SYSTEM_ROWS: Final = 3
 SUPPORTED_LEVEL: Final = 3
 """The highest level of this version. A level includes all lower ones."""
 
-VERSION: Final = f"{version('exdbsql')}+level{SUPPORTED_LEVEL}"
+VERSION: Final = f"{PACKAGE_VERSION}+level{SUPPORTED_LEVEL}"
 """The version that a node reports: the package's version and the feature level."""
 
 

@@ -164,8 +164,9 @@ _MODULES = (
     "dbapi.row_factories",
     "dbapi.type_objects",
     "dbapi.cursor",
-    "dbapi.async_cursor",
     "connecting",
+    "dbapi.async_cursor",
+    "dbapi.async_connection",
     "api",
     "backup.verify",
 )
@@ -173,10 +174,13 @@ _MODES = ("DEBUG_OUTPUT", "EARLY_DATA_SEND", "START_DETACHED")
 
 
 def _resolve(name: str) -> object:
+    from exdbsql.schema.base.collector import paused_collections
+
     if name in _MODES:
         return getattr(_resolve("ModeMask"), name)
     modules = (import_module(f"{__name__}.{module}") for module in _MODULES)
-    return next(getattr(module, name) for module in modules if hasattr(module, name))
+    with paused_collections():
+        return next(getattr(module, name) for module in modules if hasattr(module, name))
 
 
 if not TYPE_CHECKING:  # or type checkers would accept every attribute

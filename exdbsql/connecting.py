@@ -1,14 +1,23 @@
-"""`connect` and `connect_async`. They do not need `init_runtime`, and only an embedded target loads the engine."""
+"""`connect` and `connect_async`. They do not need `init_runtime`.
 
-import asyncio
+The engine, the network client and asyncio are each imported by the first connection that needs them.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from importlib import import_module
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from exdbsql.client.remote_session import connect_remote
 from exdbsql.cluster.parameters import check_bool
 from exdbsql.common.address import is_remote_target
-from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
+from exdbsql.schema.base.collector import paused_collections
 from exdbsql.schema.errors import InterfaceError
+
+if TYPE_CHECKING:
+    from exdbsql.dbapi.async_connection import AsyncConnection
 
 
 def connect(target: str | Path | None = None, *, plain_values: bool = False) -> Connection:
@@ -35,7 +44,11 @@ def connect(target: str | Path | None = None, *, plain_values: bool = False) -> 
 
 def _connect(target: str | Path | None) -> Connection:
     if isinstance(target, str) and is_remote_target(target):
+        _load("exdbsql.client.remote_session")
+        from exdbsql.client.remote_session import connect_remote
+
         return Connection(connect_remote(target))
+    _load("exdbsql.database.folders")
     from exdbsql.database.folders import TARGETS, connect_folder, connect_private
 
     if target is None or target == "":
@@ -45,6 +58,16 @@ def _connect(target: str | Path | None) -> Connection:
     return connect_folder(target)
 
 
+@cache
+def _load(module: str) -> None:
+    with paused_collections():
+        import_module(module)
+
+
 async def connect_async(target: str | Path | None = None, *, plain_values: bool = False) -> AsyncConnection:
     """A connection for the tasks of the running event loop; arguments and errors are those of :func:`connect`."""
+    import asyncio
+
+    from exdbsql.dbapi.async_connection import AsyncConnection
+
     return AsyncConnection(await asyncio.to_thread(connect, target, plain_values=plain_values))

@@ -6,11 +6,12 @@ each in the incarnation that voted. All confirmations must answer one request, s
 A later vote requires a new request with a new number.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import NamedTuple
 
 from exdbsql.cluster.core.configuration import Configuration
 from exdbsql.cluster.core.quorum import QuorumRule
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 
 class Vote(NamedTuple):
@@ -18,7 +19,7 @@ class Vote(NamedTuple):
     recovering: bool
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Ballot:
     """One candidacy.
 

@@ -4,8 +4,9 @@ The rules of :mod:`.messages` apply. Instances must not be modified. They are no
 is slow to create.
 """
 
-from dataclasses import dataclass
 from typing import Final
+
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 # Kinds of log entry. COMMAND goes to the state machine; the others are the cluster's own.
 NOOP: Final = 0
@@ -20,7 +21,7 @@ REVOKE: Final = 8
 ENTRY_KINDS: Final = ("noop", "command", "config", "recovery", "meeting", "verdict", "read mark", "fence", "revoke")
 
 
-@dataclass(slots=True, unsafe_hash=True)
+@lazy_dataclass(unsafe_hash=True)
 class Entry:
     """One entry of the replicated log."""
 
@@ -38,7 +39,7 @@ class Entry:
     data: bytes
 
 
-@dataclass(slots=True, unsafe_hash=True)
+@lazy_dataclass(unsafe_hash=True)
 class Proposal:
     """An entry on its way to the leader; the leader adds the term, the message says who asks."""
 
@@ -48,7 +49,7 @@ class Proposal:
     data: bytes
 
 
-@dataclass(slots=True, unsafe_hash=True)
+@lazy_dataclass(unsafe_hash=True)
 class Propose:
     """Proposals of one node for the leader, in the order of their numbers."""
 
@@ -57,7 +58,7 @@ class Propose:
     proposals: tuple[Proposal, ...]
 
 
-@dataclass(slots=True, unsafe_hash=True)
+@lazy_dataclass(unsafe_hash=True)
 class Append:
     """Entries that follow (prev_index, prev_term) in the leader's log."""
 
@@ -93,7 +94,7 @@ class GuardedAppend(Append):
     __slots__ = ()
 
 
-@dataclass(slots=True, unsafe_hash=True)
+@lazy_dataclass(unsafe_hash=True)
 class AppendReply:
     """A follower's answer to an Append."""
 

@@ -6,8 +6,10 @@
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
+
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 PROBE, REPLICATE, SNAPSHOT = "probe", "replicate", "snapshot"
 LARGE_IN_FLIGHT: Final = 8
@@ -23,7 +25,7 @@ MAX_RESEND_HEARTBEATS: Final = 32
 """For how many heartbeats at most a node may say nothing of what it was sent, before that is sent again."""
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Transfer:
     """A snapshot on its way to one node: pieces are made as they are wanted, and kept until acknowledged."""
 
@@ -84,7 +86,7 @@ class Transfer:
         return number, self.kept[number], self.total is not None and number == self.total - 1
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Progress:
     """One follower, as its leader sees it.
 

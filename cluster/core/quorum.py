@@ -8,16 +8,16 @@ Fractional ranks and separate read and write quorums are not supported.
 """
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
 from operator import itemgetter
 
 from exdbsql.cluster.core.configuration import Configuration, Member
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 QuorumCallback = Callable[[frozenset[int]], bool]
 """An application's rule: may this node go on with exactly these other nodes (their ids)?"""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class QuorumRule:
     """How this node counts: by ranks, or by the application's callback.
 

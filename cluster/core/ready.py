@@ -5,13 +5,13 @@ no reply is sent before the state it depends on is durable, and that a crash can
 """
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from typing import NamedTuple
 
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.lineage import Lineage
 from exdbsql.cluster.core.messages import Message, Watermark
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 OutcomeMark = tuple[int, int]
 """An applied index and the hash of the outcomes up to it (cluster/replica/outcomes.py)."""
@@ -194,7 +194,7 @@ Event = (
 )
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Ready:
     """One turn's work for the host, in this order.
 

@@ -1,15 +1,15 @@
 """The immutable settings of a replica."""
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.quorum import QuorumCallback
 from exdbsql.cluster.core.ready import Marker, Saved
 from exdbsql.cluster.core.spool import IndexedSpool
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ReplicaConfig:
     """What a replica is started with. Times in ms; the host ticks every 10 to 50 ms.
 

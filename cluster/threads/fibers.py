@@ -14,7 +14,8 @@ code in a fiber:
 :meth:`Fibers.run` runs a fiber from a coroutine. :meth:`Fibers.begin` runs a detached one, which nobody awaits.
 """
 
-import asyncio
+from __future__ import annotations
+
 import logging
 import threading
 import time
@@ -24,11 +25,13 @@ from concurrent.futures import Executor, ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager
 from functools import partial
 from math import inf
-from typing import Any, Final, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, cast
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
-from exdbsql.cluster.threads.event_loop import poster
+if TYPE_CHECKING:
+    import asyncio
+
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -60,7 +63,7 @@ class Awaited(Protocol):
 class Fiber(greenlet):
     """One greenlet. Used only in its event loop's thread."""
 
-    def __init__(self, fibers: "Fibers", *, is_detached: bool = False) -> None:
+    def __init__(self, fibers: Fibers, *, is_detached: bool = False) -> None:
         super().__init__(self._live_detached if is_detached else self._live)
         self.is_detached = is_detached
         self.fibers = fibers
@@ -172,6 +175,8 @@ class Fibers:
     """
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        from exdbsql.cluster.threads.event_loop import poster  # A program without a loop does not load asyncio.
+
         self.loop = loop
         self.waiting: set[Fiber] = set()
         self.idle_detached: list[Fiber] = []
@@ -359,14 +364,14 @@ def within_statement(work: Callable[[], T]) -> T:
     return work() if fiber is None or fiber.is_detached else cast(T, greenlet(work).switch())
 
 
-def holding(lock: "threading.Lock") -> AbstractContextManager[object]:
+def holding(lock: threading.Lock) -> AbstractContextManager[object]:
     """Return what holds a lock under which :func:`within_statement` is called."""
     fiber = current()
     return lock if fiber is None or not fiber.is_detached else _held_by_fiber(lock)
 
 
 @contextmanager
-def _held_by_fiber(lock: "threading.Lock") -> Iterator[None]:
+def _held_by_fiber(lock: threading.Lock) -> Iterator[None]:
     while not lock.acquire(False):
         sleep(LOCK_POLL_S)
     try:

@@ -13,7 +13,6 @@ The commit lock is acquired before the lock of a `Builds` object.
 
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager, closing
-from dataclasses import dataclass
 from time import thread_time
 from typing import Any, Final, cast
 
@@ -24,6 +23,7 @@ from exdbsql.engine.mvcc.disk.store import DiskStore, place_on_disk
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import Error
@@ -39,7 +39,7 @@ class AbandonedError(Exception):
     """A rehearsal cannot continue, because its builds were claimed or discarded."""
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class _Kept:
     """A build that a later builder can find. It is not intact after an error or an interrupt."""
 

@@ -7,7 +7,6 @@ also kept in a second index, which is built on first use.
 
 import weakref
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
 from typing import Any, Final
 
 from exdbsql.engine.compat.rules import LEVEL_0_RULES, LEVEL_1_RULES
@@ -22,12 +21,13 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import Overrides, overriding
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.table import IndexDef
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class _OldIndex:
     """An index under earlier rules. `different` has the rows with another value, once certification needs them."""
 
@@ -36,7 +36,7 @@ class _OldIndex:
     different: ComputedIndex | None = None
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class OldIndexRules:
     """The :class:`~exdbsql.engine.txn.certification.IndexRules` of a feature level."""
 

@@ -4,7 +4,7 @@ The outcome must stay that of the version that wrote the log, on every node and 
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
 from exdbsql.engine.ddl.alterations import check_expressions, first_values, row_change, single_steps
 from exdbsql.engine.ddl.definition_changes import (
@@ -22,6 +22,7 @@ from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
 from exdbsql.engine.txn.rebuilds import rebuilt, same_key
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.recursion import too_complex
 from exdbsql.schema.errors import DdlNotSupportedError
 from exdbsql.schema.model.changed_objects import changed_tables
@@ -63,7 +64,7 @@ def prepare_statements(
     return run.change
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class _Run:
     """The statements of one entry. `validated` has the retained tables whose foreign keys must be checked."""
 

@@ -10,7 +10,7 @@ a table with own writes, and any change of values in a *large* table, whose comp
 """
 
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from operator import is_not, itemgetter
 from typing import TYPE_CHECKING
@@ -59,6 +59,7 @@ from exdbsql.engine.txn.rebuilds import (
 )
 from exdbsql.engine.txn.row_mapping import RowMapping, Source
 from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import active_overrides, overridable
 from exdbsql.schema.changes.composite_changes import drops_attributes
 from exdbsql.schema.changes.relabelling import key_relabelling
@@ -86,7 +87,7 @@ class _NewValueError(Exception):
     """A conversion has changed a value of a large table."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Action:
     """One action on one table, or several changes of type.
 

@@ -10,7 +10,6 @@ concurrent write to it aborts the transaction (`Transaction.replaced_tables`).
 
 import contextlib
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
@@ -48,6 +47,7 @@ from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
@@ -265,7 +265,7 @@ def _check_growth(database: EngineState, catalog: PrivateCatalog, changes: Chang
 # On every node
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class _PreparedTables:
     """What certification looks at: the tables as they would be."""
 

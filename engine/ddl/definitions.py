@@ -7,7 +7,7 @@ commit, unless it can follow the change (:mod:`exdbsql.engine.ddl.remote_ddl`).
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Protocol
 
 from exdbsql.engine.ddl.dropped_rows import dropped_rows
@@ -26,6 +26,7 @@ from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
 from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key, takes_writes
 from exdbsql.engine.txn.sequences import UNUSED, SequenceValues
 from exdbsql.engine.txn.table_code import SchemaCode
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
@@ -80,7 +81,7 @@ class SchemaOwner(Protocol):
     on_discarded: Callable[[Footprint], None]
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class SchemaChange:
     """A schema change that is prepared but not installed.
 

@@ -4,10 +4,10 @@ RocksDB compacts files as new data arrives. Deleted data would thus keep its spa
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from exdbsql.engine.disk.rocks import TableFile
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 WORTH_BYTES: Final = 1 << 20
 """Less garbage in a range is left to RocksDB."""
@@ -16,7 +16,7 @@ _DELETED_SHARE: Final = 0.2
 _REWRITTEN_PER_FREED: Final = 100
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Usage:
     """What has been written to a range of keys.
 

@@ -1,7 +1,6 @@
 """Joins the parts of large commits to their commit records, while a log is read (:mod:`exdbsql.engine.log.redo`)."""
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from typing import Any, Final
 
 from exdbsql.engine.disk.disk import Disk
@@ -9,11 +8,12 @@ from exdbsql.engine.disk.record_file import RecordFile
 from exdbsql.engine.log.redo import SPILLED
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 _CHANGES_AT: Final = {"rows": 2, "resolved": 3, "prepared": 3}
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Parts:
     """The parts of one change, and the number of writes that its commit record states."""
 

@@ -1,19 +1,19 @@
 """Seed data: the rows and sequence positions that a new database starts with."""
 
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass
 from typing import Self
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.image import ALL
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.write_set import rows_by_key
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.access import INITIAL_ACCESS, Access
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Seed:
     """The contents of a database by name, so that they fit any database with the same definitions.
 

@@ -9,11 +9,11 @@ updates a database's attributes and indexes in several steps, and a plan that mi
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from time import sleep
 from typing import Final, Protocol
 
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
@@ -44,7 +44,7 @@ class Catalog(Protocol):
         ...
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class Definitions:
     """An immutable catalog. Expressions over a single row need no tables."""
 

@@ -19,7 +19,6 @@ Nobody can check the node-local rows of all nodes against a new index. Unless it
 import logging
 import weakref
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from functools import partial
 from operator import is_not
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -30,6 +29,7 @@ from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.keys import KeyPart
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.model.dictionary import Dictionary
@@ -44,7 +44,7 @@ Known = dict[int, tuple[Row, Any]]
 """Rows and their index values, by the identity of the row."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class IndexFunction:
     """A compiled index definition.
 

@@ -6,8 +6,9 @@ Storage does not import the SQL compiler. `exdbsql.engine.query` registers an im
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
+
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.catalog import Catalog
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
     from exdbsql.schema.types.sql_types import SqlType
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RowFunctions:
     """The compiled row constraints and defaults of a table.
 
@@ -35,7 +36,7 @@ class RowFunctions:
     checks_use_session: bool
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DefinitionCompiler:
     """The compiler functions that storage calls. Each is documented under the same name in `exdbsql.engine.query`."""
 

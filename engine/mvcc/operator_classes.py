@@ -5,10 +5,11 @@ class can save that test with `exactly`.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, NamedTuple, TypeAlias
 
 from exdbsql.schema.base.declared_settings import DeclaredSetting
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType
 
 
@@ -19,21 +20,21 @@ class Span(NamedTuple):
     high: float
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Term:
     """The rows that have a term."""
 
     term: Hashable
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Prefix:
     """The rows that have a string term with this beginning."""
 
     prefix: str
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Overlap:
     """The rows that have a `Span` that starts at or before `high` and ends at or after `low`."""
 
@@ -41,7 +42,7 @@ class Overlap:
     high: float
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class AtLeast:
     """The rows that match `count` or more of the parts. A count of 0 matches every row.
 
@@ -74,7 +75,7 @@ def exactly(search: Search) -> Search:
     return AtLeast(search.count, search.parts, True) if isinstance(search, AtLeast) else AtLeast(1, (search,), True)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class OperatorClass:
     """An entry of a folder's ``indexing.OPERATOR_CLASSES``.
 

@@ -20,7 +20,7 @@ unknown one. A node that missed the pruning would restore deleted rows or report
 import os
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import islice
 from operator import itemgetter
 from typing import TYPE_CHECKING, ClassVar, Final, TypeAlias
@@ -31,6 +31,7 @@ from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.hybrid_clock import next_counter
 from exdbsql.schema.base.knowledge import Knowledge, merged
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
@@ -90,7 +91,7 @@ def covers_all(vector: Mapping[int, int], other: Mapping[int, int]) -> bool:
     return all(counter <= vector.get(origin, 0) for origin, counter in other.items())
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DotRun:
     """The dots of a commit that is too large for a list: its writes are numbered in their order, from `first`.
 

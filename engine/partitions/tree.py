@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Any
 from weakref import WeakValueDictionary
 
@@ -13,13 +12,14 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.partitions.bounds import Bounds, bounds_of, key_reader, projection
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.partition_tree import key_as_index
 from exdbsql.schema.model.table import IndexColumn, Table
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class Leaf:
     """A partition that stores rows. `to_root` and `from_root` reorder a row's columns, and are None if none must move."""
 
@@ -30,7 +30,7 @@ class Leaf:
     from_root: Callable[[Row], Row] | None
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class Branch:
     """A partitioned table in a tree.
 

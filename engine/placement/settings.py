@@ -1,8 +1,8 @@
 """A node's settings for the place of its tables."""
 
-from dataclasses import dataclass
 from typing import Final
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.table import StorageOption
 
 LARGEST_BUDGET: Final = 1 << 30
@@ -11,7 +11,7 @@ SMALLEST_CACHE: Final = 1 << 20
 LARGEST_BUFFER: Final = 256 << 20
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class StorageSettings:
     """What the configuration says. A size of None follows the limit on rows in memory.
 

@@ -7,7 +7,6 @@ function once, and `variants` calls it before each execution. A question holds e
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
 from itertools import product
 from math import prod
 from typing import Any, Final, NamedTuple
@@ -28,6 +27,7 @@ from exdbsql.engine.query.codegen.operands import (
 from exdbsql.engine.query.ir.expressions import Expr, InArray, InList, ParamList
 from exdbsql.engine.query.ir.plan import Access, ListAccess, RangeAccess, Scan, SeekAccess
 from exdbsql.engine.query.runtime.ranges import KeyRanges
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import IntegrityError, NotSupportedError
 
 Buffers = Mapping[TableStore, Overlay]
@@ -76,7 +76,7 @@ class Question(NamedTuple):
         return None if answer is None else self.classes[answer.bit_length()]
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ColumnLookup:
     """Reads one column of the newest committed row with a unique key. The value is NULL if there is no such row."""
 

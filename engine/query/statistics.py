@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Container, Hashable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import partial
 from itertools import compress, islice
 from math import ceil, prod
@@ -60,6 +60,7 @@ from exdbsql.engine.query.rules.access import access_paths
 from exdbsql.engine.query.rules.access.index_searches import SEARCH_SHARE, is_searchable
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.txn.rebuilds import unique_definitions
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.values import date_style
 
@@ -75,7 +76,7 @@ _DEFAULT_SHARE: Final = 1 / 3
 """What a filter is taken to leave where nothing can be known."""
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class DatabaseStatistics:
     """The :class:`~exdbsql.engine.query.rules.common.Statistics` of a database, for planning one statement.
 

@@ -15,7 +15,6 @@ Threads share a tree without a lock. A race can only plan a variant twice.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
-from dataclasses import dataclass
 from operator import eq
 from typing import Any, Final
 
@@ -24,6 +23,7 @@ from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.questions import EXACT, UNANSWERED, Buffers, Execution, Question, rows_and_place, table_size
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
 Asked = Mapping[Hashable, tuple[Question, Any]]
@@ -38,7 +38,7 @@ _MISSES_PER_LEAF: Final = (4, 16, 64)
 """When a full tree starts over for the first time, the second time, and later."""
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Variant:
     """One plan of a statement. `PreparedStatement` describes its forms."""
 

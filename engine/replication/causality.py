@@ -1,16 +1,16 @@
 """Tells from a node's knowledge which versions of a row it has seen (R10 in docs/consensus.md)."""
 
 from collections.abc import Callable
-from dataclasses import dataclass
 
 from exdbsql.engine.mvcc.version_vectors import Dot, covers, is_resolution, node_of
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.shipment import RowFilter
 from exdbsql.schema.errors import Error
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Causality:
     """One node's view of one table. The methods read their row arguments only if the node has used filters."""
 

@@ -21,7 +21,7 @@ of the delete from a complete shipment (shipments.py).
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import reduce
 from operator import and_, or_
 from typing import Final
@@ -29,6 +29,7 @@ from typing import Final
 from exdbsql.engine.mvcc.version_vectors import node_of
 from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.knowledge import Knowledge, merged
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.shipment import Inventory
 from exdbsql.schema.base.steps import Steps
 
@@ -36,7 +37,7 @@ GRACE_ANSWERS: Final = 8640
 """The grace period is between one and two times this many answers of a member. They take a day while it is connected."""
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class _Grace:
     """Delays a growing set of dots by the grace period."""
 
@@ -52,7 +53,7 @@ class _Grace:
         return self.expired & dots
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class _Member:
     """What is known of one member.
 

@@ -3,7 +3,7 @@
 ON CONFLICT KEEP applies to all conflicts of an operation, so the error reports their number.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
 from exdbsql.engine.mvcc.table import TableStore
@@ -11,13 +11,14 @@ from exdbsql.engine.mvcc.version_vectors import Dot, node_of
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.txn.constraints import key_text
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ConflictError
 
 NAMED: Final = 10
 """So many rows are named."""
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Conflicts:
     """The conflicts of one exchange.
 

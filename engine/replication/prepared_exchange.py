@@ -6,7 +6,7 @@ large exchange precede that record in pieces (`staged_pieces`). Many rows for a 
 
 import itertools
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
@@ -27,6 +27,7 @@ from exdbsql.engine.txn.write_set import key_from_wire, rows_by_key
 from exdbsql.schema.base.dot_set import NO_DOTS, DotSet
 from exdbsql.schema.base.hybrid_clock import FIRST_TIMESTAMP, next_counter
 from exdbsql.schema.base.knowledge import Knowledge, merged
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 
@@ -40,7 +41,7 @@ _OVERHEAD_BYTES: Final = 400
 """The memory for the dot, the reservation and the dict entries of an incoming row."""
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Incoming:
     """The pending changes to one table.
 
@@ -191,7 +192,7 @@ def piece_from_wire(keys: Any, rows: Any, dots: Any) -> Piece:
     return Piece(list(writes), list(writes.values()), list(map(by_key.get, writes)))
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class PreparedExchange:
     """A prepared operation: the holder of its reservations.
 

@@ -6,7 +6,7 @@ The `due` dots in a shipment's knowledge are the target's, at the time of its re
 """
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING, Final
@@ -18,6 +18,7 @@ from exdbsql.engine.replication.pieces import piece_rows, read_slices
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.knowledge import Bookmark, Knowledge, merged
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.shipment import EXCLUDED, Change, ChangeColumns, RowFilter, TableShipment
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.dictionary import Dictionary
@@ -40,7 +41,7 @@ def form_of(store: TableStore, dictionary: Dictionary) -> str:
     return form if layout is None or len(layout.revisions) == 1 else f"{form} {layout.revisions[-1]}"
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Selection:
     """The dots of one table that are to be shipped.
 

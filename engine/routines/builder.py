@@ -7,7 +7,7 @@ known and it depends on no definition. Any other is prepared when it is first re
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Any, NamedTuple
 
 from exdbsql.engine.mvcc.catalog import Definitions
@@ -24,6 +24,7 @@ from exdbsql.engine.routines.errors import fail
 from exdbsql.engine.routines.inputs import Environment, Simple, VisibleVariables, bind_simple, field_position, inputs_of
 from exdbsql.engine.routines.narrowing import narrowed
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import Error
 from exdbsql.schema.plpgsql.nodes import Reference, Sql, Variable
 from exdbsql.schema.types.catalog_types import is_vector
@@ -39,7 +40,7 @@ class Code(NamedTuple):
     is_signed: bool = True
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Facts:
     """What one pass over a body has learnt for the next. The code of a pass is valid if it has learnt nothing new.
 

@@ -1,114 +1,46 @@
 """The entry points: compile a routine, a trigger function or a DO block, and validate a new routine.
 
-A body in PL/pgSQL becomes one Python function. It keeps prepared statements of its host, so it belongs to one session.
-It is valid for the types and the search path under which it was compiled.
+The compiler of PL/pgSQL is imported on first use, because many programs have no such routine.
 """
 
-from collections.abc import Callable, Mapping, Sequence
-from decimal import getcontext
+from collections.abc import Callable
 from functools import partial
-from itertools import count
-from typing import Any, Final
 
-from exdbsql.engine.query.binder.row_types import routine_type
-from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.query.runtime.routines import register_isolated_compiler
-from exdbsql.engine.routines import errors
-from exdbsql.engine.routines.builder import Builder, Code, Facts
-from exdbsql.engine.routines.casts import Casts
-from exdbsql.engine.routines.commands import ROW_COUNT, Commands
-from exdbsql.engine.routines.control_flow import JUMP, ControlFlow
-from exdbsql.engine.routines.declared_types import DeclaredTypes
-from exdbsql.engine.routines.inputs import Environment
-from exdbsql.engine.routines.returns import RESULTS, Result, Returns
 from exdbsql.engine.routines.sql_functions import compile_sql, validate_sql
 from exdbsql.engine.routines.sql_isolated import isolated_function
-from exdbsql.engine.routines.validation import check_signature, check_syntax, positions_in
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, TriggerCall, TriggerFunction
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.decimal_context import NumericContext
-from exdbsql.schema.base.stored_names import bare_name, split_name
-from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.plpgsql import nodes
-from exdbsql.schema.plpgsql.nodes import Reference, Variable
-from exdbsql.schema.plpgsql.parser import compilation_context, parse_body
-from exdbsql.schema.plpgsql.source import Heading
-from exdbsql.schema.types.catalog_types import CatalogType
-from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.pseudo_types import POLYMORPHIC, TRIGGER, VOID, is_polymorphic
-from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, NAME, OID, RECORD, TEXT, SqlType, array_of, record_of
-from exdbsql.schema.values.array import Array
-
-Setting = Callable[[str], str]
-"""Returns the value of a setting of the session."""
-
-_DEFAULTS: Final = {"plpgsql.variable_conflict": "error", "plpgsql.print_strict_params": "off"}
-_INLINE: Final = Routine("inline_code_block", "procedure", language="plpgsql")
-_OPTIMISTIC_PASSES: Final = 4
-_TRIGGER_VARIABLES: Final = {
-    "tg_name": NAME,
-    "tg_when": TEXT,
-    "tg_level": TEXT,
-    "tg_op": TEXT,
-    "tg_relid": OID,
-    "tg_relname": NAME,
-    "tg_table_name": NAME,
-    "tg_table_schema": NAME,
-    "tg_nargs": INTEGER,
-    "tg_argv": CatalogType("text[]", 1009, array_of(TEXT)),  # Its subscripts start at 0.
-}
 
 
-def compile_routine(call: RoutineCall, host: RoutineHost, setting: Setting = _DEFAULTS.__getitem__) -> RoutineFunction:
-    """Compile a function or procedure for the types of one call."""
-    routine = call.routine
-    if routine.language == "sql":
+def compile_routine(
+    call: RoutineCall, host: RoutineHost, setting: Callable[[str], str] | None = None
+) -> RoutineFunction:
+    """Compile a function or procedure for the types of one call. `setting` returns a setting of the session."""
+    if call.routine.language == "sql":
         return compile_sql(call, host)
-    if routine.result == TRIGGER.name:
-        context = compilation_context(bare_name(routine.name), 1)
-        raise NotSupportedError("trigger functions can only be called as triggers", context=context)
-    frame = _Frame(routine, call.argument_types, call.result_type)
-    frame.heading = frame.heading._replace(collation=call.collation)
-    for variable in (*frame.inputs, *frame.initial):
-        variable.collation = call.collation_of(variable.declared)
-    return frame.compile(routine.body, host, setting, _title(routine, host.names()))
+    from exdbsql.engine.routines import plpgsql
+
+    return plpgsql.compile_routine(call, host, setting)
 
 
 register_isolated_compiler(partial(isolated_function, compile_routine))
 
 
-def compile_block(body: str, host: RoutineHost, setting: Setting) -> Callable[[Transaction], object]:
+def compile_block(body: str, host: RoutineHost, setting: Callable[[str], str]) -> Callable[[Transaction], object]:
     """Compile the body of DO."""
-    frame = _Frame(_INLINE, (), VOID)
-    frame.heading = frame.heading._replace(is_procedure=False)
-    return frame.compile(body, host, setting, _INLINE.name, check_syntax)
+    from exdbsql.engine.routines import plpgsql
+
+    return plpgsql.compile_block(body, host, setting)
 
 
-def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> TriggerFunction:
+def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Callable[[str], str]) -> TriggerFunction:
     """Compile the function of a trigger for one relation and event."""
-    trigger, names = call.trigger, host.names()
-    routine = next(one for one in names.dictionary.routines[trigger.function] if not one.inputs)
-    _, schema, table = split_name(trigger.relation)
-    values = {
-        "tg_name": trigger.name,
-        "tg_when": trigger.timing,
-        "tg_level": "ROW" if trigger.for_each_row else "STATEMENT",
-        "tg_op": call.event,
-        "tg_relid": names.dictionary.oid_of.relation(trigger.relation),
-        "tg_relname": table,
-        "tg_table_name": table,
-        "tg_table_schema": schema,
-        "tg_nargs": len(trigger.arguments),
-        "tg_argv": Array(trigger.arguments) if trigger.arguments else None,
-    }
-    frame = _Frame(routine, (), call.row_type, values)
-    frame.result = Result(call.row_type, "row trigger" if trigger.for_each_row else "statement trigger")
-    old, new = frame.inputs
-    if trigger.for_each_row:
-        frame.present = {"INSERT": [new], "UPDATE": [old, new], "DELETE": [old]}[call.event]
-    return frame.compile(routine.body, host, setting, _title(routine, names))
+    from exdbsql.engine.routines import plpgsql
+
+    return plpgsql.compile_trigger(call, host, setting)
 
 
 def validate_routine(routine: Routine, names: Names, statement: str = "") -> None:
@@ -116,119 +48,6 @@ def validate_routine(routine: Routine, names: Names, statement: str = "") -> Non
     if routine.language == "sql":
         validate_sql(routine, names, statement)
         return
-    with positions_in(statement, routine.body):
-        parse_routine(routine, names, check_syntax)
+    from exdbsql.engine.routines import plpgsql
 
-
-def parse_routine(routine: Routine, names: Names, check: Callable[[str], None]) -> nodes.Program:
-    """Parse a PL/pgSQL routine without a call. `check` gets each embedded statement."""
-    declared = [routine_type(names.dictionary, text) for text in (routine.result, *(a.type for a in routine.arguments))]
-    check_signature(routine, declared[0], declared[1:])
-    result, *types = [
-        (array_of(INTEGER) if kind.name.endswith("array") and "non" not in kind.name else INTEGER)
-        if is_polymorphic(kind)
-        else kind
-        for kind in declared
-    ]
-    values = dict.fromkeys(_TRIGGER_VARIABLES) if result == TRIGGER else None
-    heading = _Frame(routine, types, RECORD if result == TRIGGER else result, values).heading
-    return parse_body(routine.body, heading, DeclaredTypes(names), check)
-
-
-class _Frame:
-    """The variables that exist before a body begins.
-
-    Attributes:
-        inputs: the variables that are the arguments of the Python function.
-        present: those among them that are never NULL.
-        initial: the values of the others.
-    """
-
-    def __init__(
-        self, routine: Routine, types: Sequence[SqlType], result: SqlType, trigger: Mapping[str, Any] | None = None
-    ) -> None:
-        self.routine, self.found, self.is_trigger = routine, Variable("found", BOOLEAN), trigger is not None
-        self.inputs: list[Variable] = []
-        self.present: Sequence[Variable] = ()
-        self.initial: dict[Variable, Any] = {self.found: False}
-        named, outputs = {}, []
-        for number, (argument, kind) in enumerate(zip(routine.arguments, types, strict=True), 1):
-            variable = Variable(argument.name or f"${number}", _variable_type(kind))
-            named[f"${number}"] = named[variable.name] = variable
-            if argument.mode in ("out", "table"):
-                self.initial[variable] = None
-            else:
-                self.inputs.append(variable)
-            if argument.mode in ("out", "inout", "table"):
-                outputs.append(variable)
-        if routine.result in POLYMORPHIC and not outputs:
-            self.initial[Variable("$0", _variable_type(result))] = None
-        if trigger is not None:
-            self.inputs = [Variable("old", result), Variable("new", result)]
-            self.initial |= {Variable(name, kind): trigger[name] for name, kind in _TRIGGER_VARIABLES.items()}
-        named |= {variable.name: variable for variable in (*self.inputs, *self.initial)}
-        is_row = len(outputs) > 1 or (bool(outputs) and routine.kind == "procedure")
-        if is_row:
-            names = (one.name or f"column{number}" for number, one in enumerate(routine.outputs, 1))
-            result = record_of(zip(names, (variable.type for variable in outputs), strict=True))
-        self.result = Result(result, "set" if routine.returns_set else "value", outputs, is_row)
-        scope = nodes.Scope(None, nodes.Label(bare_name(routine.name)), named)
-        is_procedure = routine.kind == "procedure"
-        self.heading = Heading(
-            scope.label.name, scope, routine.returns_set, result == VOID, bool(outputs), is_procedure
-        )
-
-    def compile(
-        self, body: str, host: RoutineHost, setting: Setting, title: str, check: Callable[[str], None] | None = None
-    ) -> Callable[..., Any]:
-        names = host.names()
-        with positions_in("", body):
-            program = parse_body(body, self.heading, DeclaredTypes(names), check)
-        on_conflict, prints = (
-            program.options.get(name.removeprefix("plpgsql.")) or setting(name) for name in _DEFAULTS
-        )
-        is_read_only = self.routine.volatility != "volatile"
-        environment = Environment(host, Casts(names.dictionary), program, is_read_only, on_conflict, prints == "on")
-        facts = Facts()
-        for passes in count():
-            facts.is_pessimistic = passes >= _OPTIMISTIC_PASSES
-            builder = Builder(environment, facts)
-            self._generate(builder, f"PL/pgSQL function {title}")
-            if builder.is_valid:
-                break
-        fixed = {"getcontext": getcontext, "NumericContext": NumericContext, "Error": Error}
-        return builder.module.function("routine", builder.lines, **fixed, **{errors.CONTEXTS: builder.contexts})
-
-    def _generate(self, builder: Builder, title: str) -> None:
-        program, commands = builder.environment.program, Commands(builder, self.found)
-        returns = Returns(commands, self.result, title)
-        arguments = ", ".join(["txn", *map(builder.local, self.inputs)])
-        with builder.block(f"def routine({arguments})"):
-            with builder.block("if type(getcontext()) is not NumericContext"):
-                builder.add(f"return {builder.call(in_numeric_context, 'routine', arguments)}")
-            builder.add(f"{JUMP} = {ROW_COUNT} = 0")
-            if self.result.form == "set":
-                builder.add(f"{RESULTS} = []")
-            for variable in self.inputs:
-                builder.note(variable, Code("", variable not in self.present))
-                if variable.type.attributes is not None and not self.is_trigger:
-                    builder.store(Reference(variable), Code(builder.local(variable)))
-            for variable, value in self.initial.items():
-                if variable in program.used or variable in self.result.outputs:
-                    builder.hold(variable, Code(builder.constant(value), value is None))
-            with builder.block("try"):
-                ControlFlow(commands, returns, title).body([nodes.Block(self.heading.scope.label, (), [program.block])])
-                returns.at_end()
-            with builder.block("except Error as error"):
-                builder.add(builder.call(errors.locate, "error", errors.CONTEXTS))
-                builder.add("raise")
-
-
-def _variable_type(kind: SqlType) -> SqlType:
-    """An argument of an anonymous row type can take rows of any other shape."""
-    base = base_and_domain(kind)[0]
-    return RECORD if base.is_record and not base.is_composite else kind
-
-
-def _title(routine: Routine, names: Names) -> str:
-    return f"{names.shown_routine(routine.name)}({str(routine).partition('(')[2]}"
+    plpgsql.validate_routine(routine, names, statement)

@@ -1,7 +1,6 @@
 """Gives embedded SQL the variables that it names, and binds the expressions that need no statement."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import NamedTuple
 
 from exdbsql.engine.query.binder.routines.simple_expressions import bind_expression
@@ -9,6 +8,7 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.txn.routine_host import RoutineHost, Variable, Variables
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.search_path import ALL_NAMES, Names, looked_up
 from exdbsql.schema.plpgsql import nodes
@@ -18,7 +18,7 @@ from exdbsql.schema.types.sql_types import RECORD, SqlType, record_of
 from exdbsql.schema.values.record import Shape
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Environment:
     """What the statements of one compiled routine share."""
 

@@ -5,7 +5,7 @@ borrows the committed rows and index entries. What it cannot borrow is filled wh
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.mvcc.borrowed_store import BorrowedStore
@@ -30,11 +30,12 @@ from exdbsql.engine.txn.rebuilds import (
 )
 from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class CaughtUp:
     """How far a commit has followed the rows that others changed after the snapshot (:mod:`exdbsql.engine.ddl.resolution`).
 
@@ -49,7 +50,7 @@ class CaughtUp:
     computed: ComputedValues
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class AlteredTable:
     """The effect of all actions so far. A further action makes another object, so a rollback can restore this one.
 

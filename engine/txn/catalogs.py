@@ -2,7 +2,7 @@
 
 from collections import ChainMap
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Final, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force, table_of
@@ -10,6 +10,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
 from exdbsql.engine.txn.sequences import SequenceValues
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.changes.temporary_objects import merged_dictionary
 from exdbsql.schema.changes.temporary_views import PermanentDefinitions, with_followed_views
 from exdbsql.schema.model.ddl_statements import DdlStatement
@@ -23,7 +24,7 @@ _FIRST_ID: Final = -(2**62)
 NO_DEFINITIONS: Final = Dictionary(next_table_id=_FIRST_ID)
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class PrivateCatalog:
     """The immutable :class:`~exdbsql.engine.mvcc.catalog.Catalog` of a transaction that has executed DDL.
 

@@ -8,7 +8,6 @@ DISTRIBUTED tables. Certification cannot see those rows, so they must not change
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
 
 from exdbsql.engine.mvcc.batches import batches_of
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites, changed_among
@@ -26,6 +25,7 @@ from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import REPLICATED
@@ -34,7 +34,7 @@ Changes = list[tuple[TableStore, Mapping[Key, Row | None]]]
 """Per table, the new row of each key, or None where it goes."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DefinitionChange:
     """The DDL of a commit that awaits its outcome.
 

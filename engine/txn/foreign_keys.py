@@ -9,7 +9,7 @@ row on another node references it.
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from operator import attrgetter, itemgetter
 from typing import Any, Final
 
@@ -22,6 +22,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import altered_table_conflict
 from exdbsql.engine.txn.reads import NEWEST_READS, Reads
 from exdbsql.engine.txn.referenced_trees import ReferencedTree, WithLeaves
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import ConflictError, IntegrityError, InternalError, NotSupportedError, ProgrammingError
@@ -43,7 +44,7 @@ _ROWS_PER_RANGE: Final = 30
 _CHILD_NAME: Final = attrgetter("child_name")
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Lookup:
     """An index over the columns of a foreign key, which may have them in another order."""
 
@@ -55,7 +56,7 @@ class Lookup:
         return value if self.reorder is None else self.reorder(value)
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class Reference:
     """One foreign key.
 
@@ -262,7 +263,7 @@ def _refuse_made_anew(store: TableStore, reads: Reads) -> None:
         raise altered_table_conflict(store.name)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ForeignKeyGraph:
     """The foreign keys between the tables of a catalog.
 

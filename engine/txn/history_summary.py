@@ -13,10 +13,11 @@ have the same horizon. The constants are part of the protocol.
 """
 
 from collections.abc import Iterable
-from dataclasses import astuple, dataclass, field
+from dataclasses import astuple, field
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.versions import Key
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.key_encoding import encode_key
 
 KEPT_BYTES: Final = 32 << 20
@@ -59,7 +60,7 @@ class KeyRange(NamedTuple):
 ALL_KEYS: Final = KeyRange(b"", b"\xff", are_new=False)
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class HistorySummary:
     """What certification knows of changes whose keys it does not keep. It belongs to the replicated state.
 

@@ -5,7 +5,7 @@ keys of costly indexes. A node with the origin's outside data uses those instead
 """
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import islice
 from typing import Any, Final
 
@@ -17,6 +17,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base import outside_data
 from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import Error
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
@@ -29,7 +30,7 @@ OPTIONAL_BYTES: Final = 4 << 20
 _BATCH_ROWS: Final = 512
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class IndexKeys:
     """The keys that an entry carries for one table.
 

@@ -5,10 +5,11 @@ ids of new tables and sequences are the origin's, here and in the transaction's 
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
 from exdbsql.engine.txn.row_mapping import RowMapping
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.delta import Delta, delta_from_wire, delta_to_wire
 from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
@@ -17,7 +18,7 @@ Positions = Mapping[int, tuple[int, bool]]
 """By sequence id, the next value, and whether it follows a RESTART with no value given since."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class TableChange:
     """What happens to the rows of an existing table. Without a mapping they are kept, unless it `is_emptied`.
 
@@ -54,7 +55,7 @@ class TableChange:
         return TableChange(int(table_id), None if mapping is None else RowMapping.from_wire(mapping), *map(bool, flags))
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ResolvedDdl:
     """The result of a transaction's DDL statements.
 

@@ -5,7 +5,7 @@ therefore has the same result on every node and in every version (R14).
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from operator import itemgetter
 from typing import Any, NamedTuple
 
@@ -14,6 +14,7 @@ from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
 from exdbsql.engine.txn.rebuilds import RowChange
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.changes.relabelling import relabelled
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import SqlType
@@ -59,7 +60,7 @@ class Source(NamedTuple):
         return Source(self.position, labels=added | {old: later.labels.get(new, new) for old, new in earlier.items()})
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RowMapping:
     """The conversion of a table's rows.
 

@@ -18,12 +18,13 @@ A sequence created in a transaction is private until the commit, which also carr
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager
-from dataclasses import dataclass, field
+from dataclasses import field
 from operator import attrgetter, length_hint
 from threading import Lock
 from typing import Final, Protocol
 
 from exdbsql.engine.txn.sequence_ledger import Ledger
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.alter_identity import identity_sequence
@@ -100,7 +101,7 @@ def _no_values() -> OperationalError:
     )
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class _Block:
     """Values that this node may give, as the log gave them: who asks may still know a former INCREMENT. The next
     block has `size`.
@@ -113,7 +114,7 @@ class _Block:
     """The last of `values`. After a change of the increment, they are only a part of the `reserved` range."""
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class _Kept:
     """What the log of a durable database knows of a sequence: `left` more values may be given before it has to hear of
     it again.

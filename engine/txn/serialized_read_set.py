@@ -12,7 +12,6 @@ is sent as a whole-table read, which can add conflicts but never hides one.
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
 from exdbsql.engine.mvcc.index import Index
@@ -21,6 +20,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.read_set import Range, ReadSet, TableReads, lies_in
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.table import IndexColumn, TableKind
 
@@ -31,7 +31,7 @@ Columns = tuple[tuple[int, bool], ...]
 """(position in the row, whether descending) of each column of an index."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SerializedReads:
     """The serialized reads of one table.
 

@@ -3,15 +3,15 @@
 The snapshot has the commits that its exporter saw, and none of the exporter's own changes.
 """
 
-from dataclasses import dataclass
 from weakref import ref
 
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ExportedSnapshot:
     """A snapshot, which can be imported until its exporter ends."""
 

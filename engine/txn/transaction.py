@@ -45,7 +45,7 @@ from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.schema.model.access import Access
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.table import REPLICATED, TableKind
 from exdbsql.schema.sqlstate import NO_ACTIVE_SQL_TRANSACTION, READ_ONLY_SQL_TRANSACTION
 
 if TYPE_CHECKING:
@@ -581,3 +581,11 @@ class Transaction(Reads):
 
     def _ended(self) -> InterfaceError:
         return InterfaceError("this transaction has ended", sqlstate=NO_ACTIVE_SQL_TRANSACTION)
+
+
+def goes_through_log(transaction: Transaction) -> bool:
+    """Whether the commit needs the replicated log, because it changes replicated tables or definitions."""
+    for overlay in transaction.by_table.values():
+        if overlay.writes and overlay.store.kind is REPLICATED:
+            return True
+    return transaction.catalog is not None

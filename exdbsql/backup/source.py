@@ -1,11 +1,13 @@
 """The database's side of a backup: takes the snapshot and produces the file in pieces, as the client asks for them."""
 
+from __future__ import annotations
+
 import secrets
 import time
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.backup.file_format import (
     LEVEL_2_VERSION,
@@ -23,11 +25,13 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.replication.backup_marks import MARK, missed_mark
-from exdbsql.replication.replicator import Replication
 from exdbsql.schema.errors import BusyError, ClusterError, Error, InternalError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack
+
+if TYPE_CHECKING:
+    from exdbsql.replication.replicator import Replication
 
 PIECE_BYTES: Final = 60 * 1024
 """A reply with this much data fits into the smallest `max_frame_size`."""

@@ -2,7 +2,6 @@
 
 import os
 import ssl
-from importlib.metadata import version
 from typing import Any, Final
 
 from exdbsql.auth.scram import ClientExchange
@@ -12,9 +11,10 @@ from exdbsql.common.address import LIBPQ_SCHEMES, Address, SharedName, Target
 from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import WireSocket
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.version import PACKAGE_VERSION
 from exdbsql.schema.errors import OperationalError
 
-CLIENT: Final = f"exdbsql-python {version('exdbsql')}"
+CLIENT: Final = f"exdbsql-python {PACKAGE_VERSION}"
 PASSWORD_VARIABLE: Final = "EXDB_PASSWORD"
 
 

@@ -4,10 +4,12 @@ Each operation checks that the database is in a cluster. Operations that stop or
 write transactions.
 """
 
+from __future__ import annotations
+
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from exdbsql.cluster.features import PARTIAL_REPLICAS, SUPPORTED_LEVEL
 from exdbsql.cluster.information import ClusterInfo, ClusterState, ExchangeReport, NodeInfo, QuorumReport
@@ -16,11 +18,12 @@ from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.common.interface import Where
-from exdbsql.replication.joining import join_cluster
-from exdbsql.replication.replicator import Replication
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
 from exdbsql.schema.model.routine_lookup import written_name
+
+if TYPE_CHECKING:
+    from exdbsql.replication.replicator import Replication
 
 
 class SessionWait(Wait):
@@ -104,6 +107,8 @@ class NodeCalls:
         """Move to the cluster with this ID and return the names of the files that hold the former replicated rows."""
         self._session.require_superuser("attach a node")
         with self._attaching() as replication:
+            from exdbsql.replication.joining import join_cluster  # only a node loads the cluster
+
             return [str(path) for path in join_cluster(replication, self._database.engine, cluster_id, discard=discard)]
 
     @contextmanager

@@ -14,10 +14,10 @@
 """
 
 import re
-from dataclasses import dataclass
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.common.result import Answer, Shape
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -31,7 +31,7 @@ REMOVE_NODE = "REMOVE NODE"
 SET_RANK = "NODE RANK"
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterCluster:
     """ALTER CLUSTER; `discard` goes with ATTACH and JOIN, `node` and `rank` with changes of members."""
 

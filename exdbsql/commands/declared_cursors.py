@@ -11,7 +11,7 @@ COMMIT stores its remaining rows if they have effects, or if an error in them wo
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from operator import itemgetter
 from time import time
@@ -25,6 +25,7 @@ from exdbsql.engine.query.functions.output_forms import has_output_form, with_na
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.types.token_reader import TokenReader
@@ -33,7 +34,7 @@ from exdbsql.schema.values.object_names import with_names
 ALL: Final = 2**62
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Declare:
     """DECLARE name CURSOR FOR query. `text` is the whole statement. `scroll` is None without that option."""
 
@@ -46,7 +47,7 @@ class Declare:
     parameters: Parameters = field(default=None, repr=False)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Fetch:
     """FETCH, or MOVE where `rows` is False.
 
@@ -60,14 +61,14 @@ class Fetch:
     rows: bool = True
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Close:
     """CLOSE name; None is ALL."""
 
     name: str | None
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class OpenCursor:
     """An open SQL cursor.
 

@@ -1,11 +1,11 @@
 """VACUUM, ANALYZE and REINDEX, which change no data. REINDEX checks the rows of functional indexes."""
 
-from dataclasses import dataclass
 from itertools import pairwise
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.stored_names import bare_name, split_name, stored_schema
 from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.changes.ownership import relation_key
@@ -22,7 +22,7 @@ from exdbsql.schema.types.token_reader import TokenReader
 _RELATION_KINDS: Final = ("table", "index")
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Relation:
     """A relation as a statement names it, with the columns that it names."""
 
@@ -30,7 +30,7 @@ class Relation:
     columns: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class NoEffect:
     """A statement that changes nothing.
 

@@ -8,7 +8,7 @@ session.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from itertools import zip_longest
 from time import time
 
@@ -20,6 +20,7 @@ from exdbsql.engine.query.parser.explain_options import read_explain
 from exdbsql.monitoring.query_text import ParameterValues
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.tokens import scan, tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax.parse import is_utility
@@ -28,7 +29,7 @@ from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import is_built_in, read_array_suffix, read_type
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Prepare:
     """PREPARE name (types) AS text.
 
@@ -56,7 +57,7 @@ class Prepare:
         return type(self) is Prepare
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Execute:
     """EXECUTE name (expressions). `explain` is the text of a preceding EXPLAIN with its options."""
 
@@ -65,7 +66,7 @@ class Execute:
     explain: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Deallocate:
     """DEALLOCATE name; None is ALL."""
 

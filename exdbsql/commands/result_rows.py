@@ -1,20 +1,20 @@
 """Gives cursors and portals access by position to a result that may arrive in batches."""
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from typing import Final, cast
 
 from exdbsql.common.result import NextPage, Row
 from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types.value_size import memory_size
 
 _SAMPLE_ROWS: Final = 16
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class OnDemand:
     """The `NextPage` of a query with effects, which computes no row ahead. `fetch` runs it within the session."""
 
@@ -25,7 +25,7 @@ class OnDemand:
         return self.fetch(self.query, count) if self.query.has_more else None
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class FilePages:
     """The `NextPage` of a complete result in a temporary file."""
 

@@ -5,11 +5,13 @@
 without network access.
 """
 
+from __future__ import annotations
+
 from contextlib import closing
 from contextvars import copy_context
 from functools import partial
 from time import monotonic
-from typing import Final, Self
+from typing import TYPE_CHECKING, Final, Self
 
 from exdbsql.backup.source import BackupSource
 from exdbsql.cluster.features import LEVEL_3_DDL
@@ -20,16 +22,13 @@ from exdbsql.commands.planning.statement_cache import DdlText, StatementCache
 from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.database.reclaimer import Reclaimer
-from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
-from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.rehearsals import rehearse_commit
-from exdbsql.replication.replicator import Replication
 from exdbsql.replication.system_keeper import SystemKeeper
 from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.errors import CommitOutcomeUnknownError, IntegrityError, InterfaceError, NoQuorumError
@@ -43,6 +42,11 @@ from exdbsql.session.session import Session
 from exdbsql.session.system.activity import Activity
 from exdbsql.session.system.setting_functions import SettingFunctions
 from exdbsql.session.transactions.group_commit import GroupCommit
+
+if TYPE_CHECKING:
+    from exdbsql.dbapi.async_connection import AsyncConnection
+    from exdbsql.replication.node_storage import NodeStorage
+    from exdbsql.replication.replicator import Replication
 
 _END_TIMEOUT_S: Final = 5.0
 """How long `close` waits for what other threads run to stop."""
@@ -123,6 +127,8 @@ class Database:
         Raises:
             InterfaceError: the database is closed, or no event loop is running.
         """
+        from exdbsql.dbapi.async_connection import AsyncConnection  # loads asyncio
+
         return AsyncConnection(self.connect(database, plain_values=plain_values))
 
     def open_session(self, database: str | None = None) -> Session:

@@ -2,20 +2,21 @@
 
 import logging
 from collections import defaultdict, deque
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from datetime import UTC, datetime
 from time import time
 from typing import Final
 
 from exdbsql.monitoring.statements import StatementStatistics
 from exdbsql.monitoring.status_types import Counters, ExchangeStatus, SlowStatement
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 log = logging.getLogger("exdbsql.statements")
 
 KEPT_SLOW: Final = 50
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class DatabaseCounters:
     """The counters that the sessions in one database share. They update them without a lock."""
 

@@ -1,15 +1,16 @@
 """Collects the status of a database. Any thread may do so. It takes no lock and never waits for the network."""
 
+from __future__ import annotations
+
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
 from time import time
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.backup.source import BackupSource
 from exdbsql.cluster.features import VERSION
-from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
@@ -30,10 +31,13 @@ from exdbsql.monitoring.status_types import (
     Status,
     TableStatus,
 )
-from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.stored_names import split_name
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.host.node import ClusterNode
+    from exdbsql.replication.node_storage import NodeStorage
+    from exdbsql.replication.replicator import Replication
 
 SAMPLE_ROWS: Final = 32
 """The memory estimate reads this many rows at each end of a table."""

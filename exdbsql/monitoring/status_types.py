@@ -1,11 +1,10 @@
 """The status of a database as plain data. `dataclasses.asdict` gives valid JSON. Times are seconds since the epoch."""
 
-from dataclasses import dataclass
-
 from exdbsql.backup.information import ScheduleStatus
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class MemberStatus:
     """A member as the reporting node sees it. Unknown values are None.
 
@@ -31,7 +30,7 @@ class MemberStatus:
     lag_s: float | None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class QuorumStatus:
     """The sums of the ranks."""
 
@@ -42,7 +41,7 @@ class QuorumStatus:
     reason: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ClusterStatus:
     """The cluster as the reporting node sees it. `state` and `waits_for` are those of SHOW CLUSTER."""
 
@@ -63,7 +62,7 @@ class ClusterStatus:
     bytes_received: int
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class TableStatus:
     """A table. The figures are None if the role lacks SELECT.
 
@@ -93,7 +92,7 @@ class TableStatus:
     resolved_conflicts: int | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DiskStatus:
     """The tables on disk.
 
@@ -109,7 +108,7 @@ class DiskStatus:
     cache_misses: int
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ConnectionStatus:
     """The node's sessions by state. `waiting` counts the active ones that wait for a lock."""
 
@@ -120,7 +119,7 @@ class ConnectionStatus:
     idle_in_transaction: int
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Counters:
     """Totals of the node's sessions since the database was opened. They never decrease."""
 
@@ -132,7 +131,7 @@ class Counters:
     slow_statements: int
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SlowStatement:
     """A slow statement. `query` contains no passwords."""
 
@@ -144,7 +143,7 @@ class SlowStatement:
     query: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ExchangeStatus:
     """The runs of one scheduled SCATTER, GATHER or EVICT with one other node, since this node started.
 
@@ -170,7 +169,7 @@ class ExchangeStatus:
     rows: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Status:
     """The status of one node or standalone database.
 

@@ -5,7 +5,6 @@ planner infers the other types. Values never become part of a statement's text.
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from functools import lru_cache
 from itertools import chain
 from struct import Struct
@@ -27,6 +26,7 @@ from exdbsql.common.result import Shape
 from exdbsql.pgwire.backend import ResultTypeChanged
 from exdbsql.pgwire.frontend import binary_flags, bind_layout
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.base.statements import first_keywords, first_word, split_statements
 from exdbsql.schema.base.tokens import scan
@@ -243,7 +243,7 @@ class ParsedStatement(Statement):
         self._encoding, self._header = encoding, data[: len(formats) + 4]
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class NamedStatement(Prepare):
     """An entry of `Session.prepared`: Parse and PREPARE share their names, so DEALLOCATE applies to both."""
 

@@ -36,7 +36,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.serializable import SerializableTransaction
-from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.replication import commit_ids, early_data
 from exdbsql.replication.detachment import Detachment, KeptTables
 from exdbsql.replication.discarded_rows import DiscardedRows, saved_scripts
@@ -698,11 +698,3 @@ class Replication:
             prepared = self._prepared.pop(token, None)
             if prepared is not None:
                 self._engine.abort_prepared(prepared)
-
-
-def goes_through_log(transaction: Transaction) -> bool:
-    """Whether committing it takes the log: it has changed replicated tables, or definitions."""
-    for overlay in transaction.by_table.values():
-        if overlay.writes and overlay.store.kind is REPLICATED:
-            return True
-    return transaction.catalog is not None

@@ -1,10 +1,12 @@
 """Submits a node's commands for the system tables, and aborts the transaction IDs that nobody will commit (R18)."""
 
+from __future__ import annotations
+
 import secrets
 from contextlib import suppress
 from threading import Event, Thread
 from time import monotonic
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.cluster.features import SYSTEM_ROWS
 from exdbsql.engine.database import Database as Engine
@@ -12,12 +14,14 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.system import commands, update_counts
 from exdbsql.engine.txn.system.transaction_ids import Assignment, current_ids, lost_id
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import ClusterError, Error
 from exdbsql.schema.model.system_tables import ASSIGNED_IDS, UPDATE_COUNTS
 from exdbsql.schema.types.codec import pack
+
+if TYPE_CHECKING:
+    from exdbsql.replication.replicator import Replication
 
 OFFLINE_S: Final = 1.0
 """The leader aborts the IDs of a node that has been offline for so long."""

@@ -17,11 +17,12 @@ from exdbsql.common.interface import IDLE, OPEN
 from exdbsql.common.pages import MIN_ROWS, pack_columns, suits_columns
 from exdbsql.common.result import Answer, Row
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
+from exdbsql.engine.txn.transaction import goes_through_log
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FAILED, LENGTH, NAMED, NOT_LOGGED, OK, pack_shape
 from exdbsql.protocol.remote_calls import serve_call
 from exdbsql.replication import commit_ids
-from exdbsql.replication.replicator import Replication, goes_through_log
+from exdbsql.replication.replicator import Replication
 from exdbsql.scheduling.executors import Executor
 from exdbsql.scheduling.loop_budget import QUICK_S
 from exdbsql.schema import sqlstate as states

@@ -1,4 +1,4 @@
-"""Keeps the full garbage collections of a server short. An embedded database leaves its program's collector alone.
+"""Keeps the full garbage collections of a server short. An embedded database only pauses them while it is imported.
 
 A full collection stops all threads while it visits the imported modules and every entry of the large indexes. A thread
 of the server therefore runs the full collections, and freezes what has survived a slow one (`gc.freeze`). Later ones
@@ -16,6 +16,7 @@ SLOW_S: Final = 0.03
 FREEZES_PER_THAW: Final = 4
 PAUSE_PER_WORK: Final = 100
 POLL_S: Final = 0.25
+MANY_OBJECTS: Final = 10_000
 
 _NEVER: Final = 2**31 - 1
 
@@ -85,3 +86,23 @@ def collect_all() -> None:
         running[0].collect_all()
     else:
         gc.collect()
+
+
+@contextmanager
+def paused_collections() -> Iterator[None]:
+    """Suspend automatic collections while modules are imported. Their objects survive, so collections free little.
+
+    Freezing and unfreezing then moves the new objects to the oldest generation without visiting them. That step is
+    skipped if the program has frozen objects of its own.
+    """
+    if not gc.isenabled():  # The program or another thread has disabled them, and decides when they resume.
+        yield
+        return
+    try:
+        gc.disable()
+        yield
+        if gc.get_count()[0] > MANY_OBJECTS and not gc.get_freeze_count():
+            gc.freeze()
+            gc.unfreeze()
+    finally:
+        gc.enable()

@@ -1,11 +1,12 @@
 """The settings that a folder of :mod:`exdbsql.extensions` lists in its manifest."""
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Any
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
-@dataclass(frozen=True, slots=True)
+
+@lazy_dataclass(frozen=True)
 class DeclaredSetting:
     """A setting of a session. Code reads it at each execution, so a cached plan follows its changes.
 

@@ -2,15 +2,17 @@
 
 from bisect import bisect_left
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from operator import and_, gt, or_
 from typing import Final, TypeAlias
+
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 Edges: TypeAlias = tuple[int, ...]
 """Ascending bounds of ranges: (0, 4, 6, 9) stands for the counters 1 to 4 and 7 to 9."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DotSet:
     """An immutable set of dots. `edges` has no entry for an origin without dots."""
 

@@ -1,7 +1,6 @@
 """What each folder of :mod:`exdbsql.extensions` provides, so that its modules can be loaded on first use."""
 
 import pkgutil
-from dataclasses import dataclass
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
@@ -9,13 +8,14 @@ from typing import Any, Final, Literal
 
 from exdbsql.schema.base.declared_settings import DeclaredSetting
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 _PACKAGE: Final = "exdbsql.extensions"
 
 Field = Literal["types", "functions", "operators", "operator_classes", "refused"]
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class Manifest:
     """The `MANIFEST` in a folder's ``__init__``.
 

@@ -8,11 +8,11 @@ that generated code calls. A cache of their results needs `active_overrides()` i
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from dataclasses import dataclass
 from functools import cache, wraps
 from types import FunctionType
 from typing import Any, Final, ParamSpec, TypeVar
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import Error
 
 P = ParamSpec("P")
@@ -21,7 +21,7 @@ T = TypeVar("T")
 _FUNCTIONS: Final = (FunctionType, type(cache(id)))
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class Overrides:
     """The replacement of each function. `fallback` applies to a stored definition that does not bind with these."""
 

@@ -1,11 +1,11 @@
 """The values that the engine and the cluster pass to each other in SCATTER and GATHER."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
 from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 Change: TypeAlias = tuple[Any, Any, int, int]
 """(key, row or None for a tombstone, origin, counter). The last two are the dot."""
@@ -24,7 +24,7 @@ class RowFilter(NamedTuple):
     matches_key: Callable[[Any], bool] | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ChangeColumns(Sequence[Change]):
     """Changes stored by column, which saves a tuple for each row."""
 
@@ -51,7 +51,7 @@ def columns_of(changes: Sequence[Change]) -> ChangeColumns:
     return ChangeColumns(*([change[at] for change in changes] for at in range(4)))
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class TableShipment:
     """A piece of the changes that a node sends of one table.
 

@@ -6,10 +6,10 @@
 """
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.changes.renames_between import renames_between
 from exdbsql.schema.changes.table_changes import dependent_views
 from exdbsql.schema.changes.temporary_objects import merged_dictionary
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class PermanentDefinitions:
     """The permanent definitions that a session sees, and the same without its uncommitted DDL."""
 

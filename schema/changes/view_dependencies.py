@@ -4,11 +4,12 @@ Only the binder knows what the names in a query refer to, so the query layer reg
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.table_changes import views_naming, views_reading
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
     from exdbsql.schema.model.search_path import Names
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RelationChange:
     """A change of a table or view. Columns that were added or dropped show in the dictionaries before and after it."""
 
@@ -35,7 +36,7 @@ class RelationChange:
     renamed_columns: Mapping[str, str] = field(default_factory=dict)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Renames:
     """Simultaneous changes, by former name. The new name of a dropped column is empty."""
 
@@ -50,7 +51,7 @@ class Renames:
         self.dropped.discard(name)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ViewResolver:
     """The functions of `exdbsql.engine.query.definitions` that bind stored text."""
 

@@ -4,10 +4,11 @@ An error in a single clause is reported at that clause. Keys and checks may refe
 holds them with their positions until all columns are known.
 """
 
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.foreign_keys import read_references, read_timing
@@ -28,7 +29,7 @@ _AFTER_DEFAULT: Final = (
 )  # fmt: skip
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class TableDraft:
     """A table definition that is being parsed.
 

@@ -5,11 +5,12 @@ makes a schema file differ from a database.
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.persistent_map import PersistentMap, persistent
 from exdbsql.schema.base.stored_names import (
     PUBLIC_SCHEMA,
@@ -123,7 +124,7 @@ class DefaultsKey(NamedTuple):
     schema: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Role:
     """A role.
 
@@ -172,7 +173,7 @@ def denied(message: str) -> ProgrammingError:
     return ProgrammingError(message, sqlstate=sqlstate.INSUFFICIENT_PRIVILEGE)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Access:
     """The roles and privileges of a database.
 

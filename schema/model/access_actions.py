@@ -1,14 +1,14 @@
 """The parsed statements on roles, owners and privileges."""
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Any, TypeAlias
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.access import Access
 from exdbsql.schema.model.routines import RoutineName
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class GrantRoles:
     """GRANT or REVOKE of membership. With `admin`, REVOKE removes only the admin option."""
 
@@ -18,7 +18,7 @@ class GrantRoles:
     revoke: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DefineRole:
     """CREATE ROLE or ALTER ROLE. `options` holds attributes, "verifier" and "valid_until"."""
 
@@ -28,7 +28,7 @@ class DefineRole:
     memberships: tuple[GrantRoles, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RenameRole:
     """ALTER ROLE ... RENAME TO."""
 
@@ -36,7 +36,7 @@ class RenameRole:
     new_name: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ConfigureRole:
     """ALTER ROLE ... SET or RESET. None stands for all settings, or for the default value."""
 
@@ -45,7 +45,7 @@ class ConfigureRole:
     value: str | None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropRoles:
     """DROP ROLE."""
 
@@ -53,7 +53,7 @@ class DropRoles:
     if_exists: bool
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class GrantPrivileges:
     """GRANT or REVOKE on objects.
 
@@ -76,7 +76,7 @@ class GrantPrivileges:
     routines: tuple[RoutineName, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterDefaults:
     """ALTER DEFAULT PRIVILEGES. An empty list stands for all schemas of the database."""
 
@@ -85,7 +85,7 @@ class AlterDefaults:
     change: GrantPrivileges
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetOwner:
     """ALTER ... OWNER TO."""
 
@@ -96,7 +96,7 @@ class SetOwner:
     routine: RoutineName | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ReassignOwned:
     """REASSIGN OWNED."""
 
@@ -104,7 +104,7 @@ class ReassignOwned:
     owner: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropOwned:
     """DROP OWNED."""
 

@@ -1,15 +1,15 @@
 """The parameter ``on_conflict`` of a DISTRIBUTED table."""
 
-from dataclasses import dataclass
 from typing import Final, Literal
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.errors import ProgrammingError
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ConflictPolicy:
     """How an exchange resolves concurrent changes of a row. Only the rule "greatest" has a column."""
 

@@ -1,8 +1,9 @@
 """The parsed actions of ALTER TABLE. An unnamed constraint has the name "". CHECK expressions are not yet validated."""
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TypeAlias
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.conflict_policy import ConflictPolicy
 from exdbsql.schema.model.partitions import Bound
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -12,7 +13,7 @@ from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AddConstraint:
     """``ADD [CONSTRAINT name] ...``; `primary` makes a UniqueKey the primary key. The `include` columns must exist."""
 
@@ -22,7 +23,7 @@ class AddConstraint:
     no_inherit: bool = field(default=False, compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class UseIndex:
     """``ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX index``."""
 
@@ -33,7 +34,7 @@ class UseIndex:
     initially_deferred: bool
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterConstraint:
     """``ALTER CONSTRAINT``: when a foreign key is checked."""
 
@@ -42,7 +43,7 @@ class AlterConstraint:
     initially_deferred: bool
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropExpression:
     """``ALTER COLUMN ... DROP EXPRESSION``. The column keeps its values."""
 
@@ -50,7 +51,7 @@ class DropExpression:
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AddColumn:
     """``ADD COLUMN``, with the column's constraints and the options of its sequence."""
 
@@ -60,7 +61,7 @@ class AddColumn:
     sequence: SequenceOptions | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropColumn:
     """``DROP COLUMN``; with `cascade`, also what depends on it outside the table, and generated columns."""
 
@@ -69,7 +70,7 @@ class DropColumn:
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropConstraint:
     """``DROP CONSTRAINT``; with `cascade`, also foreign keys that need it."""
 
@@ -78,14 +79,14 @@ class DropConstraint:
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RenameTable:
     """``RENAME TO``."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RenameColumn:
     """``RENAME COLUMN a TO b``."""
 
@@ -93,7 +94,7 @@ class RenameColumn:
     new_name: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RenameConstraint:
     """``RENAME CONSTRAINT a TO b``."""
 
@@ -101,7 +102,7 @@ class RenameConstraint:
     new_name: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetType:
     """``ALTER COLUMN ... TYPE t [USING expression]``; without `using` values convert by assignment."""
 
@@ -112,7 +113,7 @@ class SetType:
     collation: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetDefault:
     """``ALTER COLUMN ... SET DEFAULT`` and ``DROP DEFAULT`` (None). The text is canonical once the dictionary took it."""
 
@@ -120,7 +121,7 @@ class SetDefault:
     default: str | None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetNotNull:
     """``ALTER COLUMN ... SET NOT NULL`` and ``DROP NOT NULL``."""
 
@@ -128,7 +129,7 @@ class SetNotNull:
     not_null: bool
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ValidateConstraint:
     """``VALIDATE CONSTRAINT``, or without `is_valid` its reverse, which only an UPDATE of pg_constraint makes."""
 
@@ -136,7 +137,7 @@ class ValidateConstraint:
     is_valid: bool = True
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AddIdentity:
     """``ALTER COLUMN ... ADD GENERATED ... AS IDENTITY [(options)]``."""
 
@@ -145,7 +146,7 @@ class AddIdentity:
     options: SequenceOptions
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetIdentity:
     """``ALTER COLUMN ... SET GENERATED ...``, ``SET`` with a sequence option, and ``RESTART``."""
 
@@ -154,7 +155,7 @@ class SetIdentity:
     options: SequenceOptions
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropIdentity:
     """``ALTER COLUMN ... DROP IDENTITY``."""
 
@@ -162,7 +163,7 @@ class DropIdentity:
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class StorageSetting:
     """An action such as ``SET STORAGE`` or ``CLUSTER ON``. The column or index must exist.
 
@@ -175,7 +176,7 @@ class StorageSetting:
     on_conflict: ConflictPolicy | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetFiring:
     """``ENABLE TRIGGER`` or ``DISABLE TRIGGER``. `name` is None for USER and ALL. ALL includes foreign keys."""
 
@@ -184,7 +185,7 @@ class SetFiring:
     includes_keys: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetRowSecurity:
     """``ENABLE``, ``DISABLE``, ``FORCE`` or ``NO FORCE ROW LEVEL SECURITY``. None leaves a switch as it is."""
 
@@ -192,7 +193,7 @@ class SetRowSecurity:
     is_forced: bool | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AttachPartition:
     """``ATTACH PARTITION``, the only action of its statement."""
 
@@ -200,7 +201,7 @@ class AttachPartition:
     bound: Bound
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DetachPartition:
     """``DETACH PARTITION``, the only action of its statement. `mode` is "concurrently", "finalize" or empty."""
 

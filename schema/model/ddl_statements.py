@@ -6,9 +6,10 @@
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, NamedTuple, TypeAlias
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.access_actions import AccessAction
 from exdbsql.schema.model.ddl_actions import AlterAction
@@ -24,7 +25,7 @@ from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@lazy_dataclass(frozen=True, kw_only=True)
 class Statement:
     """The base of all statements.
 
@@ -41,7 +42,7 @@ class Statement:
     is_step: bool = field(default=False, compare=False, repr=False)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateTable(Statement):
     """``CREATE TABLE``. `table.id` is 0; constraints that were not named have the name "".
 
@@ -55,7 +56,7 @@ class CreateTable(Statement):
     exclusions: tuple[IndexDef, ...] = field(default=(), kw_only=True)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@lazy_dataclass(frozen=True, kw_only=True)
 class CreatePartition(CreateTable):
     """``CREATE TABLE ... PARTITION OF``. `table` has no columns, and `actions` add its own defaults and constraints."""
 
@@ -65,7 +66,7 @@ class CreatePartition(CreateTable):
     declares_kind: bool
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class LikeClause:
     """``LIKE source`` in CREATE TABLE. `included` holds the options in lower case. `position` other elements precede it."""
 
@@ -74,7 +75,7 @@ class LikeClause:
     position: int
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateTableLike(CreateTable):
     """``CREATE TABLE`` with LIKE, which :mod:`exdbsql.schema.ddl.like` turns into plain DDL. `table` has no columns.
 
@@ -89,7 +90,7 @@ class CreateTableLike(CreateTable):
     tail: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropTable(Statement):
     """``DROP TABLE a, b``: the tables and their indexes; with `cascade`, foreign keys and views that refer to them."""
 
@@ -98,17 +99,17 @@ class DropTable(Statement):
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateMaterializedView(CreateTable):
     """``CREATE MATERIALIZED VIEW``, with the column types that the session has derived."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropMaterializedView(DropTable):
     """``DROP MATERIALIZED VIEW``."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateIndex(Statement):
     """``CREATE INDEX``. An index that was not named has the name "". `concurrently` selects a weaker table lock."""
 
@@ -117,7 +118,7 @@ class CreateIndex(Statement):
     concurrently: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropIndex(Statement):
     """``DROP INDEX a, b``; with `cascade`, also the foreign keys that need them."""
 
@@ -126,19 +127,19 @@ class DropIndex(Statement):
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateType(Statement):
     """``CREATE TYPE name AS ENUM (labels)`` or ``AS (fields)``."""
 
     type: SqlType
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateDomain(CreateType):
     """``CREATE DOMAIN``."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterDomain(Statement):
     """``ALTER DOMAIN``: the definition that the statement was parsed against, and the new one."""
 
@@ -146,7 +147,7 @@ class AlterDomain(Statement):
     new: Domain
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AddLabel:
     """``ADD VALUE [IF NOT EXISTS] 'label' [BEFORE | AFTER 'neighbour']``."""
 
@@ -156,7 +157,7 @@ class AddLabel:
     before: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RenameLabel:
     """``RENAME VALUE 'label' TO 'new_label'``."""
 
@@ -164,7 +165,7 @@ class RenameLabel:
     new_label: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RenameType:
     """``RENAME TO name``."""
 
@@ -180,7 +181,7 @@ class AttributeChange(NamedTuple):
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ChangeAttributes:
     """The actions of ALTER TYPE on the fields of a composite type."""
 
@@ -192,7 +193,7 @@ class ChangeAttributes:
         return all(change.verb == "drop" for change in self.changes)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterType(Statement):
     """``ALTER TYPE``."""
 
@@ -200,7 +201,7 @@ class AlterType(Statement):
     action: AddLabel | RenameLabel | RenameType | ChangeAttributes
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropType(Statement):
     """``DROP TYPE a, b``; with `cascade`, also the columns, defaults, constraints and views that use them."""
 
@@ -209,12 +210,12 @@ class DropType(Statement):
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropDomain(DropType):
     """``DROP DOMAIN``."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterTable(Statement):
     """``ALTER TABLE``: the actions, in order."""
 
@@ -223,14 +224,14 @@ class AlterTable(Statement):
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterMaterializedView(AlterTable):
     """``ALTER MATERIALIZED VIEW``. If it sets `is_populated`, its action changes nothing."""
 
     is_populated: bool | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateSequence(Statement):
     """``CREATE SEQUENCE``."""
 
@@ -240,7 +241,7 @@ class CreateSequence(Statement):
     is_temporary: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterIndex(Statement):
     """``ALTER INDEX ... RENAME TO``, or SET or RESET of `options`. The value None resets an option."""
 
@@ -250,7 +251,7 @@ class AlterIndex(Statement):
     options: tuple[tuple[str, str | None], ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AttachIndex(Statement):
     """``ALTER INDEX name ATTACH PARTITION partition``."""
 
@@ -258,7 +259,7 @@ class AttachIndex(Statement):
     partition: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterSequence(Statement):
     """``ALTER SEQUENCE``: the changed options or the new name. ``options.restart`` does not affect the dictionary."""
 
@@ -268,7 +269,7 @@ class AlterSequence(Statement):
     new_name: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropSequence(Statement):
     """``DROP SEQUENCE a, b``; with `cascade`, also the defaults that take values from them."""
 
@@ -277,7 +278,7 @@ class DropSequence(Statement):
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateView(Statement):
     """``CREATE VIEW`` and ``CREATE OR REPLACE VIEW``. `options` are the security options that are on."""
 
@@ -286,7 +287,7 @@ class CreateView(Statement):
     options: frozenset[str] = frozenset()
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetViewOptions(Statement):
     """``ALTER VIEW ... SET (...)``, ``RESET (...)`` and ``ALTER COLUMN``.
 
@@ -301,7 +302,7 @@ class SetViewOptions(Statement):
     defaults: tuple[tuple[str, str | None], ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterView(Statement):
     """``ALTER VIEW ... RENAME TO``, or with `column` (its old and new name) ``RENAME COLUMN``."""
 
@@ -311,7 +312,7 @@ class AlterView(Statement):
     column: tuple[str, str] | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropView(Statement):
     """``DROP VIEW a, b``; with `cascade`, also the views that read them."""
 
@@ -320,7 +321,7 @@ class DropView(Statement):
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CommentOn(Statement):
     """``COMMENT ON ... IS 'text'``. None removes the comment."""
 
@@ -328,7 +329,7 @@ class CommentOn(Statement):
     text: str | None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class NoEffect(Statement):
     """A statement that changes nothing, such as ``ALTER INDEX ... SET (fillfactor = 70)``. `relation` must exist."""
 
@@ -336,7 +337,7 @@ class NoEffect(Statement):
     relation: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AccessChange(Statement):
     """A statement on roles, owners or privileges."""
 
@@ -345,7 +346,7 @@ class AccessChange(Statement):
     database: str = ""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateExtension(Statement):
     """``CREATE EXTENSION``. The stored name of an extension has the form of a schema's."""
 
@@ -355,7 +356,7 @@ class CreateExtension(Statement):
     if_not_exists: bool
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterExtension(Statement):
     """``ALTER EXTENSION ... SET SCHEMA``, or ``UPDATE`` if `schema` is None."""
 
@@ -364,7 +365,7 @@ class AlterExtension(Statement):
     version: str | None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropExtension(Statement):
     """``DROP EXTENSION``."""
 
@@ -373,7 +374,7 @@ class DropExtension(Statement):
     cascade: bool
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CommentOnExtension(Statement):
     """``COMMENT ON EXTENSION``."""
 
@@ -381,7 +382,7 @@ class CommentOnExtension(Statement):
     text: str | None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateSchema(Statement):
     """``CREATE SCHEMA``."""
 
@@ -390,7 +391,7 @@ class CreateSchema(Statement):
     if_not_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterSchema(Statement):
     """``ALTER SCHEMA ... RENAME TO``."""
 
@@ -398,7 +399,7 @@ class AlterSchema(Statement):
     new_name: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropSchema(Statement):
     """``DROP SCHEMA a, b``; with `cascade`, also their objects."""
 
@@ -407,7 +408,7 @@ class DropSchema(Statement):
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetSchema(Statement):
     """``ALTER kind name SET SCHEMA``."""
 
@@ -417,7 +418,7 @@ class SetSchema(Statement):
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateDatabase(Statement):
     """``CREATE DATABASE``. `ignored` are the options that would change results in PostgreSQL."""
 
@@ -426,7 +427,7 @@ class CreateDatabase(Statement):
     ignored: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterDatabase(Statement):
     """``ALTER DATABASE`` with RENAME TO, SET or RESET. None stands for all settings, or for the default value."""
 
@@ -436,7 +437,7 @@ class AlterDatabase(Statement):
     new_name: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropDatabase(Statement):
     """``DROP DATABASE``."""
 
@@ -453,7 +454,7 @@ class SettingChange(NamedTuple):
     from_current: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateRoutine(Statement):
     """``CREATE FUNCTION``, ``PROCEDURE`` or ``AGGREGATE``. The result of `routine` is "" if none was declared."""
 
@@ -462,7 +463,7 @@ class CreateRoutine(Statement):
     settings: tuple[SettingChange, ...] = ()
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterRoutine(Statement):
     """``ALTER FUNCTION`` and its siblings. `options` are fields of `Routine`."""
 
@@ -473,7 +474,7 @@ class AlterRoutine(Statement):
     schema: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropRoutine(Statement):
     """``DROP FUNCTION`` and its siblings."""
 
@@ -482,7 +483,7 @@ class DropRoutine(Statement):
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CommentOnRoutine(Statement):
     """``COMMENT ON FUNCTION`` and its siblings."""
 
@@ -490,7 +491,7 @@ class CommentOnRoutine(Statement):
     text: str | None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreatePolicy(Statement):
     """``CREATE POLICY``. A session sets `session_user`."""
 
@@ -502,7 +503,7 @@ class CreatePolicy(Statement):
     session_user: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterPolicy(Statement):
     """``ALTER POLICY``. A session sets `session_user`."""
 
@@ -513,7 +514,7 @@ class AlterPolicy(Statement):
     session_user: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropPolicy(Statement):
     """``DROP POLICY``."""
 
@@ -522,7 +523,7 @@ class DropPolicy(Statement):
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CommentOnPolicy(Statement):
     """``COMMENT ON POLICY``."""
 
@@ -531,7 +532,7 @@ class CommentOnPolicy(Statement):
     text: str | None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateObject(Statement):
     """``CREATE COLLATION`` or ``CREATE STATISTICS``. `kind` is the second word, in lower case."""
 
@@ -540,7 +541,7 @@ class CreateObject(Statement):
     if_not_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterObject(Statement):
     """ALTER or COMMENT for the objects of `CreateObject`. `fields` are the new values in the definition."""
 
@@ -550,7 +551,7 @@ class AlterObject(Statement):
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropObject(Statement):
     """DROP for the objects of `CreateObject`."""
 
@@ -560,7 +561,7 @@ class DropObject(Statement):
     cascade: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateTrigger(Statement):
     """``CREATE TRIGGER``."""
 
@@ -573,7 +574,7 @@ class CreateTrigger(Statement):
         return self.trigger.relation
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AlterTrigger(Statement):
     """``ALTER TRIGGER ... RENAME TO``."""
 
@@ -582,7 +583,7 @@ class AlterTrigger(Statement):
     new_name: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DropTrigger(Statement):
     """``DROP TRIGGER``."""
 
@@ -591,7 +592,7 @@ class DropTrigger(Statement):
     if_exists: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CommentOnTrigger(Statement):
     """``COMMENT ON TRIGGER``."""
 

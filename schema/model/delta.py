@@ -6,10 +6,11 @@ sequences and roles get the next free IDs of the later dictionary, as if the sta
 """
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, NamedTuple
 
 from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ConflictError, ProgrammingError, ProtocolError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dependencies import user_type
@@ -31,7 +32,7 @@ class Write(NamedTuple):
     references: tuple[Term, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Delta:
     """A change of a dictionary.
 

@@ -5,10 +5,11 @@ so no code that changes a dictionary has to maintain it.
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from operator import is_
 from typing import Any, Final
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap
 from exdbsql.schema.model.parts import NO_PARTS, Entry, Part, changed_entries
 
@@ -19,7 +20,7 @@ _Entries = tuple[Entry, ...] | PersistentMap[Entry, None]
 _FEW: Final = 16
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class Lookup:
     """An immutable index from terms to entries.
 

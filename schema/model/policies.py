@@ -1,17 +1,17 @@
 """Definitions of row-level security."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Final, Literal, NamedTuple
 
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER
 
 Command = Literal["ALL", "SELECT", "INSERT", "UPDATE", "DELETE"]
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Policy:
     """A policy of a table.
 
@@ -33,7 +33,7 @@ class Policy:
         return f"policy {self.name} on table {self.relation}"
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RowSecurity:
     """The switches of a table, and its policies in the order of their names."""
 

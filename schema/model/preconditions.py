@@ -13,10 +13,10 @@ Facts are compared by value, through digests. Nodes therefore need no history, a
 import hashlib
 import json
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from functools import cache, partial
 from typing import Any, Final
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.access import ROUTINE_KINDS, SUPERUSER, ObjectKey, database_key, schema_key
@@ -81,7 +81,7 @@ Fact = tuple[int, bytes]
 _NOTHING: Final[tuple[int, Any]] = 0, None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Preconditions:
     """The conditions under which a delta applies.
 

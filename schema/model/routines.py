@@ -1,9 +1,9 @@
 """Definitions of functions, procedures, aggregates and operators."""
 
-from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple
 
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.stored_names import is_temporary_name, split_name
 from exdbsql.schema.model.access import SIGNATURE_SEPARATOR, ObjectKey
 from exdbsql.schema.model.routine_types import shown_type
@@ -24,7 +24,7 @@ Mode = Literal["in", "out", "inout", "variadic", "table"]
 Volatility = Literal["immutable", "stable", "volatile"]
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Argument:
     """An argument of a routine, or a column of RETURNS TABLE.
 
@@ -40,7 +40,7 @@ class Argument:
     default: str | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Aggregation:
     """The options of CREATE AGGREGATE. Functions are given by stored name, and the type as in `Argument`.
 
@@ -57,7 +57,7 @@ class Aggregation:
     state_size: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Operation:
     """The options of CREATE OPERATOR. `function` is as in `Aggregation`. The other options only permit optimizations."""
 
@@ -70,7 +70,7 @@ class Operation:
     merges: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Routine:
     """A function, procedure, aggregate or operator. The own name of an operator is its symbol.
 

@@ -3,16 +3,17 @@
 The rules are those of PostgreSQL's CREATE SEQUENCE. The next value is not part of the definition.
 """
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SequenceOptions:
     """The sequence options of a statement. An omitted option is None.
 

@@ -6,11 +6,12 @@ index may be empty. The dictionary then chooses a name as PostgreSQL does.
 
 from collections.abc import Container
 from collections.abc import Sequence as Names
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import Enum
 from typing import Final, Literal
 
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.partitions import PartitionKey, PartitionOf
 from exdbsql.schema.types.domain_types import Domain
@@ -46,7 +47,7 @@ class OnCommit(Enum):
     DROP = "DROP"
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Column:
     """A column.
 
@@ -70,7 +71,7 @@ class Column:
     key_rule: str | None = field(default=None, kw_only=True)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class UniqueKey:
     """A PRIMARY KEY or UNIQUE constraint over `columns`, in the order of the key.
 
@@ -89,7 +90,7 @@ class UniqueKey:
     is_primary: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Check:
     """A CHECK constraint; `expression` is SQL text that is not false for any row.
 
@@ -115,7 +116,7 @@ ONLY_CHECKS: Final = frozenset({ReferentialAction.NO_ACTION, ReferentialAction.R
 """The actions that change no referencing row."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ForeignKey:
     """A FOREIGN KEY constraint.
 
@@ -143,7 +144,7 @@ class ForeignKey:
     is_valid: bool = True
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class IndexColumn:
     """A part of an index's key and its direction; NULLs sort last, or first where descending (PostgreSQL's defaults).
 
@@ -185,7 +186,7 @@ BUILT_IN_METHODS: Final = (*ORDERED_METHODS, "gin", "gist", "spgist")
 """An index of any other method has no entries."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Exclusion:
     """What makes an index an EXCLUDE constraint: an operator for each key part, and the timing as in `UniqueKey`."""
 
@@ -194,7 +195,7 @@ class Exclusion:
     initially_deferred: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class IndexDef:
     """An index from CREATE INDEX, or an EXCLUDE constraint. A `UniqueKey` represents its own index.
 
@@ -258,7 +259,7 @@ class IndexDef:
         return tuple(column.name for column in self.columns)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Table:
     """A table. `id` is 0 until the dictionary assigns an ID. IDs are never reused.
 
@@ -370,7 +371,7 @@ class Table:
         return (*names, *(key.name for key in self.foreign_keys))
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Sequence:
     """A sequence of numbers.
 
@@ -395,7 +396,7 @@ class Sequence:
     owned_by: tuple[str, str] | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class View:
     """A view. A temporary view belongs to one session.
 
@@ -416,7 +417,7 @@ class View:
         return bool(self.check_option or self.defaults)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CommentKey:
     """Identifies the object of a comment.
 

@@ -1,8 +1,8 @@
 """Definitions of triggers."""
 
-from dataclasses import dataclass
 from typing import Final, Literal
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.manifests import manifests
 from exdbsql.schema.base.stored_names import sibling_name
 
@@ -17,7 +17,7 @@ EVENTS: Final[tuple[Event, ...]] = ("INSERT", "DELETE", "UPDATE", "TRUNCATE")
 """In the order in which a trigger lists them."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Trigger:
     """A trigger on a table or view.
 

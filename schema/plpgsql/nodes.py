@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Literal, NamedTuple
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.record import Shape
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Variable:
     """A variable or an argument. `declared` may be a domain. A bound cursor has a `query` over its `arguments`."""
 
@@ -50,7 +51,7 @@ class Variable:
         return shape.collations[position] if shape is not None and shape.collations else None
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Label:
     """A block or loop, as the target of EXIT and CONTINUE. `name` is "" if it has no label."""
 
@@ -59,7 +60,7 @@ class Label:
     is_used: bool = False
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class Scope:
     """The variables of a block or loop that have been declared up to some point."""
 
@@ -90,7 +91,7 @@ class Reference(NamedTuple):
     field: str | None = None
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class Sql:
     """An embedded expression or statement.
 
@@ -105,7 +106,7 @@ class Sql:
     shown: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Dynamic:
     """``EXECUTE command USING ...``."""
 
@@ -116,7 +117,7 @@ class Dynamic:
 Query = Sql | Dynamic
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Statement:
     """Base of the statements. `kind` is PostgreSQL's name for it in the context of an error."""
 
@@ -134,7 +135,7 @@ class Handler(NamedTuple):
     body: Body
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Block(Statement):
     """``DECLARE ... BEGIN ... EXCEPTION ... END``. With handlers, `error_variables` are SQLSTATE and SQLERRM."""
 
@@ -153,7 +154,7 @@ class Subscript(NamedTuple):
     is_slice: bool
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Assign(Statement):
     """An assignment. `path` has the fields and subscripts after the variable."""
 
@@ -162,7 +163,7 @@ class Assign(Statement):
     value: Sql
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class If(Statement):
     """IF or CASE. The conditions of ``CASE subject`` read the only field of the record `holder`."""
 
@@ -172,7 +173,7 @@ class If(Statement):
     holder: Variable | None = None
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Loop(Statement):
     """Base of the loops."""
 
@@ -180,14 +181,14 @@ class Loop(Statement):
     body: Body
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class While(Loop):
     """WHILE, or LOOP if there is no condition."""
 
     condition: Sql | None
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class ForRange(Loop):
     """FOR over integers."""
 
@@ -198,7 +199,7 @@ class ForRange(Loop):
     is_reverse: bool
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class ForQuery(Loop):
     """FOR over the rows of a query."""
 
@@ -206,7 +207,7 @@ class ForQuery(Loop):
     query: Query
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class ForCursor(Loop):
     """FOR over a bound cursor."""
 
@@ -215,7 +216,7 @@ class ForCursor(Loop):
     arguments: Sequence[Sql]
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Foreach(Loop):
     """FOREACH. `slice` is 0 for single elements."""
 
@@ -224,7 +225,7 @@ class Foreach(Loop):
     array: Sql
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Exit(Statement):
     """EXIT or CONTINUE."""
 
@@ -233,28 +234,28 @@ class Exit(Statement):
     condition: Sql | None
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Return(Statement):
     """RETURN."""
 
     value: Sql | None
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class ReturnNext(Statement):
     """RETURN NEXT."""
 
     value: Sql | None
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class ReturnQuery(Statement):
     """RETURN QUERY."""
 
     query: Query
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Raise(Statement):
     """RAISE. `pieces` are the parts of the format between its placeholders, and `condition` is a name or a SQLSTATE."""
 
@@ -265,7 +266,7 @@ class Raise(Statement):
     options: Sequence[tuple[str, Sql]]
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Assert(Statement):
     """ASSERT."""
 
@@ -273,7 +274,7 @@ class Assert(Statement):
     message: Sql | None
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Execute(Statement):
     """An SQL statement or EXECUTE, with the targets of INTO."""
 
@@ -282,14 +283,14 @@ class Execute(Statement):
     is_strict: bool = False
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Perform(Statement):
     """PERFORM."""
 
     query: Sql
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Call(Statement):
     """CALL or DO. `variables` has the arguments that are plain variables, by position or name."""
 
@@ -297,7 +298,7 @@ class Call(Statement):
     variables: Mapping[int | str, Variable]
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Open(Statement):
     """OPEN. `arguments` are those of a bound cursor, in the order of their declaration."""
 
@@ -310,7 +311,7 @@ class Open(Statement):
 Direction = Literal["forward", "backward", "absolute", "relative"]
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Fetch(Statement):
     """FETCH, or MOVE if there are no targets. `count` is None for ALL."""
 
@@ -320,14 +321,14 @@ class Fetch(Statement):
     targets: Sequence[Reference]
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Close(Statement):
     """CLOSE."""
 
     cursor: Variable
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Diagnostics(Statement):
     """GET DIAGNOSTICS. The items are named in lower case."""
 
@@ -335,7 +336,7 @@ class Diagnostics(Statement):
     items: Sequence[tuple[Reference, str]]
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class EndTransaction(Statement):
     """COMMIT or ROLLBACK."""
 
@@ -343,7 +344,7 @@ class EndTransaction(Statement):
     chains: bool
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Program:
     """A parsed body.
 

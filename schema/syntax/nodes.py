@@ -8,15 +8,17 @@ node. `start` is the offset that an error points to; for an operator it is the o
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, fields
+from dataclasses import field, fields
 from typing import Literal
+
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 LikeKind = Literal["like", "ilike", "similar"]
 JoinKind = Literal["inner", "left", "right", "full"]
 SetOperator = Literal["UNION", "INTERSECT", "EXCEPT"]
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Node:
     """Any part of a statement."""
 
@@ -29,57 +31,57 @@ class Node:
 # expressions
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Expression(Node):
     """A node that has a value."""
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class String(Expression):
     """A string constant of any spelling. ``N'...'`` is a `Cast` of one."""
 
     value: str
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Number(Expression):
     """An unsigned number as written. A sign is a `Prefix`."""
 
     text: str
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class BitString(Expression):
     """``B'01'`` or ``X'1f'``. `text` begins with ``b`` or ``x``."""
 
     text: str
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Boolean(Expression):
     """TRUE or FALSE."""
 
     value: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Null(Expression):
     """NULL."""
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Default(Expression):
     """DEFAULT. The parser accepts it wherever an expression may stand."""
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Parameter(Expression):
     """A placeholder of any style. `number` counts from 0."""
 
     number: int
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class ColumnRef(Expression):
     """A column or a whole row: ``c``, ``t.c``, ``s.t.c``."""
 
@@ -87,7 +89,7 @@ class ColumnRef(Expression):
     end: int
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Star(Expression):
     """``*``, ``t.*`` or ``s.t.*``. `parts` is the qualifier."""
 
@@ -95,14 +97,14 @@ class Star(Expression):
     end: int
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class CurrentOf(Expression):
     """``CURRENT OF cursor``, which is the whole WHERE clause of UPDATE or DELETE."""
 
     cursor: str
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class ValueKeyword(Expression):
     """A function that is written as a keyword, such as ``current_date``, ``localtimestamp(3)`` or ``user``."""
 
@@ -110,7 +112,7 @@ class ValueKeyword(Expression):
     precision: Number | None = None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Operation(Expression):
     """The base of the nodes that have the symbol of an operator.
 
@@ -124,7 +126,7 @@ class Operation(Expression):
     site: int | None = field(default=None, kw_only=True)
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Operator(Operation):
     """An operator with two operands. ``!=`` is ``<>``, and ``OPERATOR(pg_catalog.+)`` is ``+`` with `in_catalog`."""
 
@@ -133,14 +135,14 @@ class Operator(Operation):
     in_catalog: bool = False
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Prefix(Operation):
     """An operator before its operand: ``-``, ``+``, ``~``, ``@``, ``|/``."""
 
     operand: Expression
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Quantified(Operation):
     """``left op ANY (right)`` or ALL. LIKE and ILIKE are ``~~`` and ``~~*``, after NOT ``!~~`` and ``!~~*``."""
 
@@ -150,7 +152,7 @@ class Quantified(Operation):
     in_catalog: bool = False
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Logical(Expression):
     """A chain of AND or of OR."""
 
@@ -158,14 +160,14 @@ class Logical(Expression):
     args: list[Expression]
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Not(Expression):
     """NOT before an operand."""
 
     operand: Expression
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class IsNull(Expression):
     """IS [NOT] NULL, ISNULL or NOTNULL."""
 
@@ -173,7 +175,7 @@ class IsNull(Expression):
     negated: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class IsTruth(Expression):
     """IS [NOT] TRUE or FALSE, or UNKNOWN if `value` is None."""
 
@@ -182,7 +184,7 @@ class IsTruth(Expression):
     negated: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class IsDistinct(Expression):
     """IS [NOT] DISTINCT FROM. With `is_symbol` it is written ``<=>``, which an extension may define."""
 
@@ -192,7 +194,7 @@ class IsDistinct(Expression):
     is_symbol: bool = False
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class TwoGroupings(Expression):
     """An expression with ``<=>`` next to a comparison. The types of the operands decide which binds first.
 
@@ -205,7 +207,7 @@ class TwoGroupings(Expression):
     loose: Expression
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class IsJson(Expression):
     """IS [NOT] JSON. `kind` is ``value``, ``scalar``, ``array`` or ``object``."""
 
@@ -215,7 +217,7 @@ class IsJson(Expression):
     negated: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Like(Expression):
     """[NOT] LIKE, ILIKE or SIMILAR TO."""
 
@@ -226,7 +228,7 @@ class Like(Expression):
     negated: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Between(Expression):
     """[NOT] BETWEEN [SYMMETRIC]."""
 
@@ -237,7 +239,7 @@ class Between(Expression):
     negated: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class InList(Expression):
     """[NOT] IN with a list, which may be empty."""
 
@@ -246,7 +248,7 @@ class InList(Expression):
     negated: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class InQuery(Expression):
     """[NOT] IN with a query."""
 
@@ -255,35 +257,35 @@ class InQuery(Expression):
     negated: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Subquery(Expression):
     """A query as a value."""
 
     query: Query
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Exists(Expression):
     """EXISTS (query)."""
 
     query: Query
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class ArrayQuery(Expression):
     """ARRAY(query)."""
 
     query: Query
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Array(Expression):
     """``ARRAY[...]``, or an inner pair of its brackets."""
 
     elements: list[Expression]
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Row(Expression):
     """``ROW(...)`` if `is_explicit`, or else two or more expressions in parentheses."""
 
@@ -291,7 +293,7 @@ class Row(Expression):
     is_explicit: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class When(Node):
     """One branch of a `Case`."""
 
@@ -299,7 +301,7 @@ class When(Node):
     result: Expression
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Case(Expression):
     """CASE. With an `operand`, each condition is a value to compare with it."""
 
@@ -308,7 +310,7 @@ class Case(Expression):
     default: Expression | None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class TypeName(Node):
     """A type.
 
@@ -324,7 +326,7 @@ class TypeName(Node):
     is_array: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Cast(Expression):
     """``x::t``, ``CAST(x AS t)``, or with `is_literal` a type before a string: ``interval '1' day``."""
 
@@ -333,7 +335,7 @@ class Cast(Expression):
     is_literal: bool = False
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Collate(Expression):
     """``operand COLLATE name``. The name has no ``pg_catalog.`` before it."""
 
@@ -347,7 +349,7 @@ class Collate(Expression):
         return (self.name,) if self.schema is None else (self.schema, self.name)
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Index(Node):
     """``[upper]``, or the slice ``[lower:upper]``, in which both bounds are optional."""
 
@@ -356,7 +358,7 @@ class Index(Node):
     is_slice: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Subscript(Expression):
     """An operand with adjacent brackets."""
 
@@ -364,7 +366,7 @@ class Subscript(Expression):
     indexes: list[Index]
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Field(Expression):
     """``(operand).name``, or ``(operand).*`` if `name` is None."""
 
@@ -372,7 +374,7 @@ class Field(Expression):
     name: str | None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class NamedArgument(Expression):
     """``name => value`` or ``name := value`` among the arguments of a `Call`."""
 
@@ -380,7 +382,7 @@ class NamedArgument(Expression):
     value: Expression
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class SortKey(Node):
     """An item of ORDER BY. `nulls_first` is None unless the text states it."""
 
@@ -389,7 +391,7 @@ class SortKey(Node):
     nulls_first: bool | None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class FrameBound(Node):
     """One end of a window frame. PRECEDING or FOLLOWING without an `offset` is UNBOUNDED."""
 
@@ -397,7 +399,7 @@ class FrameBound(Node):
     offset: Expression | None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Frame(Node):
     """A window frame. `exclude` is ``current row``, ``group``, ``ties`` or None."""
 
@@ -407,7 +409,7 @@ class Frame(Node):
     exclude: str | None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Window(Node):
     """A window that may extend the one named `base`. ``OVER name`` has `is_reference`, unlike ``OVER (name)``."""
 
@@ -418,7 +420,7 @@ class Window(Node):
     is_reference: bool = False
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Call(Expression):
     """A call of a function, an aggregate or a window function.
 
@@ -454,7 +456,7 @@ class Call(Expression):
     json: JsonClauses | None = None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class GroupingSet(Expression):
     """ROLLUP, CUBE or GROUPING SETS in GROUP BY. The empty set ``()`` is a `Row` without fields."""
 
@@ -465,7 +467,7 @@ class GroupingSet(Expression):
 # SQL/JSON
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class JsonFormatted(Expression):
     """``operand FORMAT JSON``. `encoding` is empty unless the text states it."""
 
@@ -473,7 +475,7 @@ class JsonFormatted(Expression):
     encoding: str
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class JsonMember(Expression):
     """``key : value`` or ``key VALUE value``."""
 
@@ -481,7 +483,7 @@ class JsonMember(Expression):
     value: Expression
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class JsonBehavior(Node):
     """The keywords before ON EMPTY or ON ERROR. Only ``default`` has a `value`."""
 
@@ -489,7 +491,7 @@ class JsonBehavior(Node):
     value: Expression | None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class JsonClauses(Node):
     """What follows the arguments of an SQL/JSON function, or the name of a column of JSON_TABLE.
 
@@ -513,7 +515,7 @@ class JsonClauses(Node):
     columns: Sequence[JsonColumn] = ()
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class JsonColumn(Node):
     """An item of COLUMNS in JSON_TABLE. NESTED has an empty `name`."""
 
@@ -526,7 +528,7 @@ class JsonColumn(Node):
 # FROM
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class ColumnDefinition(Node):
     """A name in an alias's column list. Only the alias of a function can give it a type."""
 
@@ -534,7 +536,7 @@ class ColumnDefinition(Node):
     type: TypeName | None = None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Alias(Node):
     """``AS name (columns)``. `name` is None in ``f() AS (a integer)``."""
 
@@ -543,14 +545,14 @@ class Alias(Node):
     end: int
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class FromItem(Node):
     """A source of rows."""
 
     alias: Alias | None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class TableSample(Node):
     """``TABLESAMPLE method (args) REPEATABLE (seed)``."""
 
@@ -559,7 +561,7 @@ class TableSample(Node):
     seed: Expression | None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class TableRef(FromItem):
     """A table, view or common table by its qualified name, which ends at `end`."""
 
@@ -569,7 +571,7 @@ class TableRef(FromItem):
     sample: TableSample | None = None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class DerivedTable(FromItem):
     """A query in FROM."""
 
@@ -577,7 +579,7 @@ class DerivedTable(FromItem):
     lateral: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class TableFunction(Node):
     """One function in FROM. Only ROWS FROM gives it `columns` of its own."""
 
@@ -585,7 +587,7 @@ class TableFunction(Node):
     columns: Sequence[ColumnDefinition] = ()
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class FunctionTable(FromItem):
     """A function in FROM, or those of ROWS FROM. It is lateral with or without the keyword."""
 
@@ -594,7 +596,7 @@ class FunctionTable(FromItem):
     is_rows_from: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Join(FromItem):
     """A join. CROSS JOIN, and JOIN without a condition, are inner joins without `on`, `using` and `is_natural`.
 
@@ -615,7 +617,7 @@ class Join(FromItem):
 # statements
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Target(Node):
     """An item of a select list or of RETURNING. `value_end` is the end of the value, and `end` that of the label."""
 
@@ -625,7 +627,7 @@ class Target(Node):
     end: int
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class CommonTable(Node):
     """One query of WITH. `materialized` is None unless the text states it."""
 
@@ -635,7 +637,7 @@ class CommonTable(Node):
     materialized: bool | None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class With(Node):
     """A WITH clause."""
 
@@ -643,7 +645,7 @@ class With(Node):
     is_recursive: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class NamedWindow(Node):
     """An item of the WINDOW clause."""
 
@@ -651,7 +653,7 @@ class NamedWindow(Node):
     window: Window
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class LockingClause(Node):
     """FOR UPDATE and its kin. `strength` is ``update``, ``no key update``, ``share`` or ``key share``."""
 
@@ -660,7 +662,7 @@ class LockingClause(Node):
     wait: Literal["wait", "nowait", "skip locked"]
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Into(Node):
     """The INTO clause of SELECT, which ends at `end`."""
 
@@ -669,21 +671,21 @@ class Into(Node):
     end: int
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Statement(Node):
     """A query or a data change."""
 
     with_: With | None = None
 
 
-@dataclass(slots=True, eq=False, repr=False, kw_only=True)
+@lazy_dataclass(eq=False, repr=False, kw_only=True)
 class ProcedureCall(Statement):
     """CALL."""
 
     call: Call
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Query(Statement):
     """A statement that only returns rows. LIMIT ALL is a `Null`, and FETCH FIRST is a `limit`."""
 
@@ -694,7 +696,7 @@ class Query(Statement):
     locks: Sequence[LockingClause] = ()
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Select(Query):
     """SELECT, or ``TABLE t``. `from_` has one item for each part between commas."""
 
@@ -710,14 +712,14 @@ class Select(Query):
     windows: Sequence[NamedWindow] = ()
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Values(Query):
     """VALUES."""
 
     rows: Sequence[Row] = ()
 
 
-@dataclass(slots=True, eq=False, repr=False, kw_only=True)
+@lazy_dataclass(eq=False, repr=False, kw_only=True)
 class SetOperation(Query):
     """UNION, INTERSECT or EXCEPT."""
 
@@ -727,7 +729,7 @@ class SetOperation(Query):
     right: Query
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class TargetColumn(Node):
     """A column that a statement writes, with the subscripts and field names that follow it."""
 
@@ -735,7 +737,7 @@ class TargetColumn(Node):
     path: Sequence[Index | str] = ()
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class Assignment(Node):
     """``column = value``, or with `is_list` ``(columns) = value``."""
 
@@ -744,7 +746,7 @@ class Assignment(Node):
     is_list: bool
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class IndexElement(Node):
     """An item of a conflict target. A plain column is a `ColumnRef`, and a collation is a `Collate` around the value."""
 
@@ -752,7 +754,7 @@ class IndexElement(Node):
     operator_class: str | None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class OnConflict(Node):
     """ON CONFLICT. DO NOTHING has no `assignments`."""
 
@@ -763,7 +765,7 @@ class OnConflict(Node):
     where: Expression | None
 
 
-@dataclass(slots=True, eq=False, repr=False, kw_only=True)
+@lazy_dataclass(eq=False, repr=False, kw_only=True)
 class Change(Statement):
     """A statement that writes to `table`."""
 
@@ -771,7 +773,7 @@ class Change(Statement):
     returning: Sequence[Target] = ()
 
 
-@dataclass(slots=True, eq=False, repr=False, kw_only=True)
+@lazy_dataclass(eq=False, repr=False, kw_only=True)
 class Insert(Change):
     """INSERT. DEFAULT VALUES has no `source`. `overriding` is ``system``, ``user`` or None."""
 
@@ -781,7 +783,7 @@ class Insert(Change):
     conflict: OnConflict | None
 
 
-@dataclass(slots=True, eq=False, repr=False, kw_only=True)
+@lazy_dataclass(eq=False, repr=False, kw_only=True)
 class Update(Change):
     """UPDATE."""
 
@@ -790,7 +792,7 @@ class Update(Change):
     where: Expression | None
 
 
-@dataclass(slots=True, eq=False, repr=False, kw_only=True)
+@lazy_dataclass(eq=False, repr=False, kw_only=True)
 class Delete(Change):
     """DELETE. `from_` is the USING clause."""
 
@@ -798,7 +800,7 @@ class Delete(Change):
     where: Expression | None
 
 
-@dataclass(slots=True, eq=False, repr=False)
+@lazy_dataclass(eq=False, repr=False)
 class MergeWhen(Node):
     """A WHEN clause of MERGE. INSERT DEFAULT VALUES has no `values`."""
 
@@ -811,7 +813,7 @@ class MergeWhen(Node):
     values: Row | None = None
 
 
-@dataclass(slots=True, eq=False, repr=False, kw_only=True)
+@lazy_dataclass(eq=False, repr=False, kw_only=True)
 class Merge(Change):
     """MERGE."""
 

@@ -5,11 +5,11 @@ is nested too deeply.
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.recursion import MOST_NESTED, too_complex
 from exdbsql.schema.base.statements import first_word
@@ -36,7 +36,7 @@ _DEPTH_CHANGES: Final = {"(": 1, "[": 1, "case": 1, ")": -1, "]": -1, "end": -1}
 _PREFIXES: Final = frozenset({"not", "-", "+", "~"})
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ParsedStatement:
     """A statement's tree, its text and its placeholders."""
 

@@ -2,11 +2,12 @@
 
 import re
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, Literal, TypeVar
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import NOT_A_NAME
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.syntax.misspellings import keyword_hint
@@ -33,7 +34,7 @@ _MAX_PARAMETERS: Final = 65535
 _FORMAT_PLACEHOLDER: Final = re.compile(r"%(?:\((\w+)\))?[sbdt]\b")
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Placeholders:
     """The placeholders of one statement.
 

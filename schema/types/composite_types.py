@@ -1,12 +1,13 @@
 """`Composite`, a named type of rows (PostgreSQL's manual, section 8.16)."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from typing import Any, Final, Literal, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
@@ -35,7 +36,7 @@ class Attribute(NamedTuple):
         return self.domain or self.type
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@lazy_dataclass(frozen=True, kw_only=True)
 class Composite(SqlType):
     """A type from CREATE TYPE ... AS (...), or the row type of a relation. Create one with `composite_type`.
 

@@ -1,10 +1,10 @@
 """`Domain`, a named base type with a default and constraints (PostgreSQL's manual, section 8.18)."""
 
-from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.sql_types import SqlType, array_of
 
@@ -17,7 +17,7 @@ class DomainCheck(NamedTuple):
     is_valid: bool = True
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@lazy_dataclass(frozen=True, kw_only=True)
 class Domain(SqlType):
     """A domain among the types of a dictionary. Columns and expressions have its `base` as their type.
 

@@ -4,12 +4,12 @@ A value does not know the name of its type. All such types over one subtype shar
 ``time:range``, which :mod:`exdbsql.extensions.ranges.user_types` makes on first use.
 """
 
-from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -20,7 +20,7 @@ SUBTYPES: Final = (
 """The short names of the types that the bounds may have."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@lazy_dataclass(frozen=True, kw_only=True)
 class RangeType(SqlType):
     """A dictionary has an entry for the range type and one for the multirange type.
 

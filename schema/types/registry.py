@@ -7,12 +7,12 @@ codec, both protocols and ``pg_type`` then know it. Its casts, operators and fun
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
 from functools import cache
 from itertools import chain
 from threading import RLock
 from typing import Any, Final, NamedTuple, Protocol
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.manifests import Manifest, manifests
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.values.conversion import Conversions
@@ -81,7 +81,7 @@ class ArrowForm(NamedTuple):
     convert: Callable[[Any], Any]
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class TypeDefinition:
     """A built-in type. The OIDs and the layout are PostgreSQL's, because clients rely on them.
 

@@ -40,13 +40,14 @@ for NaN and the padding of char(n).
 
 import uuid
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from operator import attrgetter
 from typing import Any, Final
 
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.types import (
@@ -98,7 +99,7 @@ _TEMPORAL: Final = frozenset(
 _PARAMETERS: Final = attrgetter("length", "precision", "scale", "element", "labels", "fields", "trimmed", "attributes")
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SqlType:
     """A SQL type with its parameters. Use the constants and functions of this module to create one.
 

@@ -6,17 +6,17 @@ therefore do not depend on the session, the time zone database or the version of
 
 from collections.abc import Callable
 from contextvars import ContextVar, copy_context
-from dataclasses import dataclass
 from datetime import tzinfo
 from typing import Any, Final, TypeVar
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ProgrammingError
 
 T = TypeVar("T")
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DateStyle:
     """The values of the settings DateStyle, IntervalStyle, TimeZone and bytea_output.
 

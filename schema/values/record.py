@@ -6,11 +6,12 @@ type ``record``. Records compare field by field (record_cmp): NULL equals NULL a
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import total_ordering
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.values.array import element_order
@@ -24,7 +25,7 @@ _QUOTED_OR_ESCAPED: Final = re.compile(rf'"({_IN_QUOTES})"|\\(.)', re.DOTALL)
 _ESCAPED: Final = re.compile(r'[\\"](.)', re.DOTALL)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Shape:
     """What the records of one expression have in common. Calling it with the fields makes a record.
 

@@ -1,7 +1,8 @@
 """The base class of the values of the types in :mod:`exdbsql.extensions`."""
 
-from dataclasses import dataclass
 from typing import Any
+
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 
 class TypedValue:
@@ -41,7 +42,7 @@ class TypedValue:
         return str(self)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CanonicalText(TypedValue):
     """A value of a type without an order, which is fully described by its text."""
 

@@ -3,11 +3,13 @@
 import ast
 import subprocess
 import sys
+import tomllib
 from pathlib import Path
 
 import pytest
 
 import exdbsql
+from exdbsql.schema.base.version import PACKAGE_VERSION
 
 REPORT = """
 import atexit, sys
@@ -31,6 +33,19 @@ with exdbsql.connect(URL) as con:
     except exdbsql.DataError:
         con.rollback()
 """
+EMBEDDED = """
+import exdbsql
+for target in (None, FOLDER):
+    with exdbsql.connect(target) as con:
+        for text in ("CREATE TABLE t (a int PRIMARY KEY)", "INSERT INTO t VALUES (1)", "SELECT a FROM t"):
+            con.execute(text)
+print(*sys.modules, sep="\\n")
+"""
+NOT_EMBEDDED = (
+    *("regex", "exdbsql.schema.plpgsql"),
+    *("sqlglot", "pydantic", "cryptography", "numpy", "asyncio", "ssl", "importlib.metadata"),
+    *("exdbsql.cluster.host.node", "exdbsql.cluster.core.raft", "exdbsql.client", "exdbsql.pgwire", "exdbsql.server"),
+)
 COMMAND = "from exdbsql.shell.cli import main\nmain({!r})"
 
 
@@ -49,6 +64,30 @@ def test_remote_connections_load_no_engine(service, database):
 def test_a_remote_shell_loads_no_engine(service):
     arguments = ["shell", str(service.address), "--format", "csv", "-c", "SELECT 1 AS a"]
     assert output_of(COMMAND.format(arguments)) == ["a", "1", "[]"]
+
+
+def test_an_embedded_database_loads_no_node_and_no_server(tmp_path):
+    loaded = output_of(f"FOLDER = {str(tmp_path)!r}\n{EMBEDDED}")
+    assert "exdbsql.engine.database" in loaded
+    assert [name for name in loaded if name.startswith(NOT_EMBEDDED)] == []
+
+
+@pytest.mark.parametrize("enabled", [True, False])
+def test_loading_restores_the_garbage_collector(enabled):
+    program = f"import gc, exdbsql\n{enabled} or gc.disable()\nexdbsql.connect()\nprint(gc.isenabled())"
+    assert output_of(program)[0] == str(enabled)
+
+
+def test_loading_keeps_the_frozen_objects_of_the_program():
+    program = (
+        "import gc, exdbsql\nown = []\ngc.freeze()\nexdbsql.connect()\nprint(id(own) in map(id, gc.get_objects()))"
+    )
+    assert output_of(program)[0] == "False"
+
+
+def test_the_version_is_that_of_the_project():
+    text = (Path(__file__).parents[2] / "pyproject.toml").read_text(encoding="utf-8")
+    assert tomllib.loads(text)["project"]["version"] == PACKAGE_VERSION
 
 
 def test_the_version_loads_no_engine():

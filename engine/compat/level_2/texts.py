@@ -19,7 +19,7 @@ from exdbsql.engine.query.functions.signatures import Resolved
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.routines.compiler import parse_routine
+from exdbsql.engine.routines.plpgsql import parse_routine
 from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.base.overrides import overriding
 from exdbsql.schema.base.stored_names import bare_name

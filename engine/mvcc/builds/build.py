@@ -6,13 +6,13 @@ had when the pass began, and a pass fails exactly if that new build would fail (
 """
 
 from abc import ABC, abstractmethod
-from dataclasses import dataclass
 from typing import Any, Protocol
 
 from exdbsql.engine.mvcc.builds.slices import untracked_list
 from exdbsql.engine.mvcc.derived_rows import Rows
 from exdbsql.engine.mvcc.journal import Journal
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.steps import Steps
 
 
@@ -32,7 +32,7 @@ class Source(Protocol):
         ...
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class FixedRows:
     """A source that never changes."""
 
@@ -50,7 +50,7 @@ class FixedRows:
         return Journal(self._followed())
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Delta:
     """The rows that a pass removes and adds, each with its key. A changed key is in both."""
 

@@ -2,7 +2,6 @@
 
 from abc import abstractmethod
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
 from typing import Any, Protocol
 
 from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
@@ -11,6 +10,7 @@ from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.journal import Journal, Journals
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
 
@@ -27,7 +27,7 @@ class Values(Protocol):
         ...
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Conversion:
     """How the rows of a table become those of its successor.
 

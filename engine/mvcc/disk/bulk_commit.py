@@ -10,7 +10,6 @@ Each step may be repeated, so a second call finishes an interrupted one.
 """
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from itertools import islice
 from operator import countOf
 
@@ -19,9 +18,10 @@ from exdbsql.engine.mvcc.disk.layouts import FIRST_TAG
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disk.store import DiskStore, staged_like
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Progress:
     """What was decided before the table changed. `count` is its number of rows afterwards."""
 

@@ -12,7 +12,7 @@ weaker comparison. For parameters, computed values and bounds, the planner's `tr
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import fields, replace
 from functools import partial
 from typing import Any, Final
 
@@ -45,6 +45,7 @@ from exdbsql.engine.query.semantics.collation_keys import collate_definition, co
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.padding_keys import padded_definition, unpadded_key
 from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import bind_stored
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
@@ -63,7 +64,7 @@ Truth = Callable[[Expr], bool | None]
 _UNKNOWN: Final = object()
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class BoundIndex:
     """The expressions of an index over a row as relation `REL`.
 

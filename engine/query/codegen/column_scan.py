@@ -7,19 +7,19 @@ aggregates, DISTINCT and projections that read few columns of many rows. It cann
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Any, Final
 
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
 from exdbsql.engine.query.rules.access.nearest import threshold_of
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 MOST_COLUMNS: Final = 4
 """With more columns a loop over the rows is as good."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ColumnScan:
     """A scan by columns.
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -20,6 +20,7 @@ from exdbsql.engine.query.runtime.ranges import KeyRanges, distinct_rows, distin
 from exdbsql.engine.query.runtime.searches import Searcher
 from exdbsql.engine.txn.index_scan import by_keys, by_values
 from exdbsql.engine.txn.reads import primary_of
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.recursion import recursive
 
 
@@ -40,7 +41,7 @@ class Demand:
     is_changed: bool = False
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class IndexReads:
     """Compiles the access paths of one scan. With `items`, they give (key, row) pairs instead of rows."""
 

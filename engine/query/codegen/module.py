@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
@@ -14,9 +14,10 @@ from exdbsql.engine.query.codegen.namespace import Namespace
 from exdbsql.engine.query.codegen.yield_points import with_yield_points
 from exdbsql.engine.query.ir.volatility import called_routines
 from exdbsql.engine.query.rules.pipelining import Pipelining
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Module(Namespace):
     """One generated function and what it refers to.
 
@@ -89,7 +90,7 @@ class Module(Namespace):
         return self.store(table) if index is None else self.bind(f"index_{index}", found)
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Frame:
     """The lines of one function, and its variables for relations and for columns (relation, position).
 

@@ -13,11 +13,12 @@ import keyword
 import math
 import re
 from collections.abc import Callable, Hashable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.generated_code import define, define_cached
 from exdbsql.engine.query.runtime import ALL_NAMES
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import with_overrides
 from exdbsql.schema.base.recursion import too_complex
 
@@ -27,7 +28,7 @@ _FIXED_WORD: Final = re.compile(r"(?<![.\w])[A-Za-z]\w*")
 _TEMPLATE_TOKEN: Final = re.compile(r"""(b?'(?:[^'\\]|\\.)*'|b?"(?:[^"\\]|\\.)*")|(?<![.\w])[^\W\d]\w*""")
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Namespace:
     """Allocates the identifiers of one generated function, and holds its globals."""
 

@@ -6,7 +6,7 @@ The leaves that share an access path share its code, which finds each leaf's ind
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
@@ -21,6 +21,7 @@ from exdbsql.engine.query.rules.access.partitions import leaf_paths
 from exdbsql.engine.query.runtime.partition_scans import MergeAppend, appended, key_router, row_by_key
 from exdbsql.engine.query.runtime.pruning import Pruner
 from exdbsql.engine.query.runtime.scans import scan_lazily
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 
 def getter(module: Module, scan: p.Scan) -> str:
@@ -76,7 +77,7 @@ class PartitionScan:
         return f"{module.reader}.scan_in_batches(leaf.store, {module.constant(columns)})"
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class _LeafReads(IndexReads):
     """Compiles the path of the leaf `table` so that it serves all leaves of `paths`."""
 

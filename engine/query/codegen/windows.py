@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
-from dataclasses import dataclass
 from itertools import count
 from typing import TYPE_CHECKING
 
@@ -38,6 +37,7 @@ from exdbsql.engine.query.library.growing_aggregates import GROWING, Growing
 from exdbsql.engine.query.rules.ordering.window_order import lookahead
 from exdbsql.engine.query.runtime.ordered_rows import growing_prefixes
 from exdbsql.engine.query.runtime.spilling.hashing import by_partition
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
@@ -137,7 +137,7 @@ class WindowCompiler:
         return columns
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class WindowColumns:
     """The variables of lists, by relation and position of their column."""
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, NamedTuple, TypeAlias
+
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 Properties: TypeAlias = dict[str, Any]
 """Values by PostgreSQL's names. An empty string or list is not shown."""
@@ -25,7 +27,7 @@ class Actuals(NamedTuple):
     time_ms: float | None
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class PlanNode:
     """One node.
 

@@ -6,7 +6,6 @@ array, JSON, bitwise, regression and ordered-set aggregates.
 """
 
 from collections.abc import Container, Sequence
-from dataclasses import dataclass
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.registry import REGISTRY
@@ -14,6 +13,7 @@ from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library import json_values as json
 from exdbsql.engine.query.library import number_values as numbers
 from exdbsql.engine.query.library.growing_aggregates import REGRESSIONS
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
@@ -30,7 +30,7 @@ from exdbsql.schema.types.sql_types import (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AggregateFunction:
     """A resolved aggregate: its result type and its template over the list ``{0}``."""
 
@@ -127,7 +127,7 @@ def _over_numbers(name: str, argument: SqlType) -> AggregateFunction | None:
     return None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class GeneralAggregate:
     """A resolved aggregate with argument conversions and NULL handling. None in `args` means no conversion."""
 

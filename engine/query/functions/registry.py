@@ -9,11 +9,11 @@ are listed in :mod:`exdbsql.engine.query.functions.built_in`. Types are register
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from enum import Enum
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.manifests import Manifest, listing, manifests
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import SqlType
@@ -82,7 +82,7 @@ class Signature(NamedTuple):
     direct_args: int = 0
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Module:
     """Entries that belong together, such as those of one type or extension.
 

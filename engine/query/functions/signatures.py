@@ -11,13 +11,13 @@ overloads, an unknown argument is text if possible, and else it has the type of 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type
 from exdbsql.engine.query.functions.registry import folder_of
 from exdbsql.schema.base.declared_settings import DeclaredSetting
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.model.routines import Volatility
 from exdbsql.schema.types.sql_types import CHAR, DOUBLE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType, array_of
@@ -36,7 +36,7 @@ Kind: TypeAlias = SqlType | Poly
 Result: TypeAlias = Kind | Callable[[Sequence[SqlType]], SqlType]
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Function:
     """One overload.
 
@@ -98,7 +98,7 @@ def calling(name: str, args: tuple[Kind, ...], result: Result, function: Any, **
     return Function(name, args, result, f"{function.__name__}({slots})", names=((function.__name__, function),), **more)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Resolved:
     """An overload, with the type that each argument becomes, and the type of the result."""
 

@@ -9,11 +9,11 @@ frames must also start at the same row.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
 from itertools import pairwise
 from typing import Any, Protocol
 
 from exdbsql.engine.query.runtime.window_ranges import SKIPPED
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType
 
 
@@ -119,7 +119,7 @@ def _move_forward(frames: Sequence[tuple[int, int]], may_leave: bool) -> bool:
     return all(a == c and max(a, b) <= max(c, d) for (a, b), (c, d) in pairs)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class UserAggregate:
     """A user-defined aggregate."""
 

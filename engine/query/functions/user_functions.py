@@ -9,7 +9,7 @@ cannot use them.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.signatures import Function
@@ -17,6 +17,7 @@ from exdbsql.engine.query.functions.user_aggregates import Accumulator, UserAggr
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import in_host_context
 from exdbsql.schema.base.identifiers import fold
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import DataError, Error, InterfaceError
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import parse_type
@@ -24,7 +25,7 @@ from exdbsql.schema.types.type_names import parse_type
 EXTERNAL_ROUTINE_EXCEPTION: Final = "38000"
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class UserFunctions:
     """The user-defined functions and aggregates of a database. Changes copy on write, so readers need no lock."""
 

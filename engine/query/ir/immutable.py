@@ -1,7 +1,9 @@
 """Declares the classes of which planning creates hundreds of instances for one statement."""
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TypeVar, dataclass_transform
+
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 T = TypeVar("T")
 
@@ -12,4 +14,4 @@ def immutable(cls: type[T]) -> type[T]:
 
     Only the type checker rejects assignments. A frozen dataclass takes several times as long to create.
     """
-    return dataclass(slots=True, unsafe_hash=vars(cls).get("__hash__") is None)(cls)
+    return lazy_dataclass(unsafe_hash=True)(cls)

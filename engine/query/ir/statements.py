@@ -5,12 +5,13 @@ The new row is a separate relation (`row_rel`). Constraints and RETURNING are ex
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field, fields
+from dataclasses import field, fields
 from typing import Any, Final, Literal
 
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import OutputColumn, Plan
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.table import Table, UniqueKey
 from exdbsql.schema.model.triggers import Event, Trigger
 from exdbsql.schema.types.sql_types import SqlType
@@ -201,7 +202,7 @@ def as_tuple(value: Any) -> Any:
     return tuple(map(as_tuple, value)) if isinstance(value, tuple) and value else value
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class BoundStatement:
     """A bound query or DML statement.
 

@@ -7,7 +7,6 @@ Each value is processed once. Building a text, array or JSON result still takes 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass
 from itertools import accumulate, pairwise, repeat
 from operator import add, and_, or_, xor
 from typing import Any, Final
@@ -16,6 +15,7 @@ from exdbsql.engine.query.library import json_values as json
 from exdbsql.engine.query.library.array_values import array_agg
 from exdbsql.engine.query.library.number_values import RegressionSums
 from exdbsql.engine.query.runtime.window_ranges import SKIPPED
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.size_limits import check_size, checked_join
 from exdbsql.schema.types.value_size import checked_array
@@ -29,7 +29,7 @@ Growth = Callable[[list[Any], list[int]], Iterable[Any]]
 """The aggregate of the first so many values, for each of some numbers, which grow and are none of them 0."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Growing:
     """An aggregate that is computed incrementally over growing frames."""
 

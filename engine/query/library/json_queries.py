@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from datetime import date, time
 from typing import Any, Final
 
@@ -12,6 +12,7 @@ from exdbsql.engine.query.library.json_values import node_of
 from exdbsql.engine.query.library.jsonb_reading import typed_node
 from exdbsql.engine.query.library.jsonpath import PathRun, is_of_the_document
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.size_limits import OBJECT_BYTES, check_memory
 from exdbsql.schema.errors import DataError, Error, IntegrityError, ProgrammingError
@@ -60,7 +61,7 @@ def _unfit_behavior(cause: Error) -> ProgrammingError:
     return ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH, detail=str(cause))
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class PathQuery:
     """A call of JSON_EXISTS, JSON_VALUE or JSON_QUERY, which is `function`.
 
@@ -161,7 +162,7 @@ class PathQuery:
         return Jsonb.of_root(node) if target == JSONB else target.parse(write(node))
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RowPattern:
     """A path of JSON_TABLE whose items are rows.
 

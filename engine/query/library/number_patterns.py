@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import re
-from dataclasses import dataclass, field
+from dataclasses import field
 from decimal import ROUND_HALF_UP, Decimal
 from typing import Any, Final
 
@@ -16,6 +16,7 @@ from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_rou
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.decimal_context import new_context
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, NotSupportedError
@@ -26,7 +27,7 @@ _DIGITS_OF_A_DOUBLE: Final = 15
 _DIGITS_OF_A_REAL: Final = 6
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Pattern:
     """A template.
 

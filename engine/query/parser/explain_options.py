@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.tokens import scan, tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types.token_reader import TokenReader
@@ -14,7 +14,7 @@ _SWITCHES: Final = ("analyze", "verbose", "costs", "settings", "buffers", "wal",
 _TRUTH: Final = {"true": True, "on": True, "1": True, "false": False, "off": False, "0": False}
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class ExplainOptions:
     """PostgreSQL's options of EXPLAIN.
 

@@ -21,13 +21,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from itertools import accumulate
 from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.query.parser.lexical import spelled
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.statements import first_word
 
 MAX_FORMS: Final = 32
@@ -60,7 +61,7 @@ Pool = Sequence[Any]
 """The values of a text: those of its literals, and then those of its parameters."""
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class ConstantList:
     """One list of a text.
 

@@ -8,26 +8,30 @@ child process (:mod:`.search_process`). A cancellation therefore waits for one s
 All attempts and matches of one call share a `Budget` of processor time.
 """
 
+from __future__ import annotations
+
 import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import cached_property
 from itertools import islice
 from time import thread_time
-from typing import Any, Final, TypeAlias
-
-import regex
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from exdbsql.engine.query.runtime.backtracking import Translator, parsed, plain_length, unrolled_size
 from exdbsql.engine.query.runtime.longest_match import EndFinder, end_finder
 from exdbsql.engine.query.runtime.posix_syntax import in_python, without_prefix
-from exdbsql.engine.query.runtime.search_process import SpanMatch, search_in_child
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
+
+if TYPE_CHECKING:
+    import regex
+
+    from exdbsql.engine.query.runtime.search_process import SpanMatch
 
 LONGEST_SEARCH_S: Final = 5.0
 """Processor time that one call of an operator or function may take."""
@@ -40,7 +44,7 @@ _LAST_SLICE_S: Final = 0.2
 _MAX_ATTEMPTS: Final = 12
 _ATTEMPTS_S: Final = 0.09
 """A search moves to a child process after it has lost this much processor time in attempts."""
-Match: TypeAlias = re.Match[str] | regex.Match[str] | SpanMatch
+Match: TypeAlias = "re.Match[str] | regex.Match[str] | SpanMatch"
 
 
 class Budget:
@@ -137,6 +141,8 @@ class Expression:
 
     def _for_long_texts(self) -> regex.Pattern[str]:
         if self._limited is None:
+            import regex  # The import is slow, and few programs need it.
+
             tree = parsed(self._source, self._flags)
             if unrolled_size(tree) > most_unrolled(self._source):
                 raise DataError("invalid regular expression: regular expression is too complex", sqlstate="2201B")
@@ -203,6 +209,8 @@ def _finish(
     pattern: regex.Pattern[str], method: str, text: str, start: int, end: int, limit: int | None, budget: Budget
 ) -> list[Match]:
     """Give a search all of the remaining time: in a child process, or in this one if the child fails."""
+    from exdbsql.engine.query.runtime.search_process import search_in_child  # imports regex
+
     try:
         found, used_s = search_in_child(pattern, method, text, start, end, limit, budget.left_s())
     except TimeoutError:

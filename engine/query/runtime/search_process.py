@@ -9,7 +9,6 @@ import pickle
 import subprocess
 import sys
 from contextlib import suppress
-from dataclasses import dataclass
 from pathlib import Path
 from threading import get_ident
 from time import sleep
@@ -18,6 +17,7 @@ from typing import Any, Final
 import regex
 
 from exdbsql.engine.query.runtime import search_worker
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.preemption import blocking, give_way, is_scheduled
 
 MAX_PROCESSES: Final = min(4, os.cpu_count() or 1)
@@ -27,7 +27,7 @@ _queue: Final[dict[int, None]] = {}
 """The threads that have or want a child, in order."""
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SpanMatch:
     """A match that a child has found, with the methods of `re.Match` that SQL functions use."""
 

@@ -5,7 +5,7 @@ plan depends on its value, as in ORDER BY 1, numeric(10,2) or a LIKE range. Pinn
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from exdbsql.engine.query.functions.relative_dates import relative_date
@@ -19,6 +19,7 @@ from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall, Variable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, Requirement
@@ -40,7 +41,7 @@ OPERAND: Final = "operand"
 ASSIGN: Final = "assign"
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Slot:
     """One value of the parameter tuple.
 
@@ -69,7 +70,7 @@ class Slot:
             self.mode = STRICT
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class StatementContext:
     """The state of binding one statement against one dictionary.
 

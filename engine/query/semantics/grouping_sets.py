@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import combinations
 from itertools import product as cartesian
 from typing import Any, Final
@@ -12,6 +12,7 @@ from exdbsql.engine.query.ir.expressions import Call, Case, Compare, Expr, InLis
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import nodes as syntax
 
@@ -24,7 +25,7 @@ def is_grouping_set(item: syntax.Expression) -> bool:
     return isinstance(item, syntax.GroupingSet) or (isinstance(item, syntax.Row) and not item.fields)
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class SetsOfKeys:
     """Expands the items of a GROUP BY to sets of key positions. `place` binds a key and returns its position."""
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, NamedTuple
 
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 
 if TYPE_CHECKING:
@@ -29,7 +30,7 @@ class Referent(NamedTuple):
     is_direct: bool
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class NameLog:
     """The meaning of each node that depends on the columns of a relation."""
 

@@ -1,12 +1,13 @@
 """The caches of plans by the shape of their text, which is the text without its literals."""
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from operator import attrgetter
 from typing import Any, Final, Generic, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 CACHED_SHAPES: Final = 1024
 _CACHED_VARIANTS: Final = 64
@@ -22,7 +23,7 @@ class _Plan(Protocol):
 P = TypeVar("P", bound=_Plan)
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Shape(Generic[P]):
     """The plans of one shape, by the values of its pinned literals."""
 

@@ -7,7 +7,7 @@ enclosing scope, which makes the subquery correlated.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Column, Expr
@@ -16,6 +16,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.oids import Oids
 from exdbsql.schema.model.table import Table, View
@@ -34,7 +35,7 @@ class SystemColumns(NamedTuple):
     """In RETURNING, whether the statement has inserted or updated the row."""
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Source:
     """A named relation in a query.
 
@@ -101,7 +102,7 @@ def _conflict(one: Source, other: Source) -> bool:
     )
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Visible:
     """A column that ``*`` and unqualified names see: of a source, or merged by USING."""
 
@@ -118,7 +119,7 @@ class Visible:
         return self.source.column(self.index)
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Scope:
     """The relations of one FROM clause, and the scope around it.
 

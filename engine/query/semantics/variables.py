@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.txn.routine_host import Variable, Variables
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.sql_types import SqlType
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class VariableUses:
     """The variables of one statement, and the answers that the routine has given.
 

@@ -1,13 +1,14 @@
 """The compiled triggers of a table or view, and their selection for one event."""
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import cached_property
 from typing import TYPE_CHECKING, Final, get_args
 
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
 from exdbsql.engine.txn.triggers.built_in import built_in_function
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, Event
 
@@ -18,7 +19,7 @@ _FOREIGN_KEYS: Final = "RI_ConstraintTrigger"
 """PostgreSQL enforces foreign keys with triggers whose names begin like this."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class CompiledTrigger:
     """A trigger for one event. ``condition(txn, old, new)`` is its WHEN clause."""
 
@@ -80,7 +81,7 @@ class EventTriggers:
 NO_TRIGGERS: Final = {event: EventTriggers(None, event, ()) for event in get_args(Event)}
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@lazy_dataclass(frozen=True, eq=False)
 class RelationTriggers:
     """The triggers of a relation.
 

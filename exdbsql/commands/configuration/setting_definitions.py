@@ -7,7 +7,6 @@ accepted if it is honoured or cannot change a result. Any other value is refused
 import difflib
 import re
 from functools import cache
-from importlib.metadata import version
 from typing import Final
 
 from exdbsql.commands.configuration.server_settings import server_settings
@@ -31,11 +30,12 @@ from exdbsql.schema.base.encodings import python_encoding
 from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.base.manifests import manifests
+from exdbsql.schema.base.version import PACKAGE_VERSION
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.search_path import split_identifiers
 from exdbsql.schema.values.session_zone import parse_zone
 
-SERVER_VERSION = version("exdbsql")
+SERVER_VERSION = PACKAGE_VERSION
 
 LOG_DURATION: Final = "log_min_duration_statement"
 

@@ -7,12 +7,13 @@ that SHOW displays.
 import re
 import sys
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from math import isfinite
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.caches import text_cache
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 
 Check = Callable[[str, str], str]
@@ -38,7 +39,7 @@ _TRUTH: Final = {
 }
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Setting:
     """The definition of a setting.
 

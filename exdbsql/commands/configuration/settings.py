@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import chain
 from typing import Final, TypeVar
 
@@ -20,6 +20,7 @@ from exdbsql.commands.configuration.setting_definitions import (
 from exdbsql.commands.configuration.setting_types import Setting
 from exdbsql.commands.configuration.tuning_settings import TUNING
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, denied
 from exdbsql.schema.values.date_style import DateStyle, parse_date_style
@@ -28,7 +29,7 @@ from exdbsql.schema.values.session_zone import parse_zone
 T = TypeVar("T")
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Values:
     """The session-level and SET LOCAL values, or a saved copy of them."""
 

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import python_encoding
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 
 TEXT: Final = "text"
@@ -18,7 +18,7 @@ EVERY: Final = ("*",)
 _NO_DELIMITER_OF_TEXT: Final = "\\.abcdefghijklmnopqrstuvwxyz0123456789"
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CopyOptions:
     """The format options of a COPY.
 

@@ -10,17 +10,18 @@ ESCAPE AS '"' FORCE QUOTE a, b FORCE NOT NULL c``.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.commands.copy.options import BINARY, CSV, EVERY, TEXT, CopyOptions, options_of, repeated
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types.token_reader import TokenReader
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Copy:
     """One COPY.
 

@@ -8,7 +8,6 @@ A `CacheBudget` bounds the bytes of both caches.
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from sys import getsizeof
 from typing import Any, Final
 from weakref import WeakValueDictionary
@@ -44,6 +43,7 @@ from exdbsql.engine.query.semantics.parameters import in_order
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statements import NO_USAGE
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
@@ -278,7 +278,7 @@ def _column_info(column: Any) -> ColumnInfo:
     return ColumnInfo(column.name, name, kind.length, kind.precision, kind.scale, kind, column.origin, column.collation)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class DdlText:
     """A statement that changes the dictionary, and its text with resolved names."""
 

@@ -28,7 +28,7 @@ other statements go to the SQL parser. Two-phase commit is rejected as unsupport
 """
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import partial
 from itertools import islice
 from typing import Any
@@ -57,6 +57,7 @@ from exdbsql.common.result import Parameters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.isolation_levels import REPEATABLE_READ, SERIALIZABLE
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
 from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
@@ -71,7 +72,7 @@ from exdbsql.schema.types.sql_types import INTERVAL
 from exdbsql.schema.types.token_reader import TokenReader
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CommentOnLargeObject:
     """``COMMENT ON LARGE OBJECT``, which changes a row."""
 
@@ -79,14 +80,14 @@ class CommentOnLargeObject:
     text: str | None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class AccessText:
     """An unparsed statement on roles, owners or privileges. Its meaning depends on the session's roles."""
 
     text: str = field(repr=False)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Modes:
     """The transaction modes that a statement specifies. None means unspecified."""
 
@@ -95,7 +96,7 @@ class Modes:
     deferrable: bool | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Begin:
     """BEGIN, START TRANSACTION."""
 
@@ -103,42 +104,42 @@ class Begin:
     tag: str = "BEGIN"
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Commit:
     """COMMIT, END; with `chain`, another transaction with the same modes begins at once."""
 
     chain: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Rollback:
     """ROLLBACK, ABORT; `chain` as for :class:`Commit`."""
 
     chain: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetSavepoint:
     """SAVEPOINT."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class RollbackTo:
     """ROLLBACK TO SAVEPOINT."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Release:
     """RELEASE SAVEPOINT."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetModes:
     """SET TRANSACTION, or the session's default for later ones."""
 
@@ -146,14 +147,14 @@ class SetModes:
     for_session: bool
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetSnapshot:
     """SET TRANSACTION SNAPSHOT."""
 
     identifier: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetVariable:
     """SET name TO value; a value of None is DEFAULT. `local`: until the end of the transaction. Name "all": RESET ALL."""
 
@@ -164,14 +165,14 @@ class SetVariable:
     from_current: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Discard:
     """DISCARD: "all", "plans", "sequences" or "temp"."""
 
     what: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class SetConstraints:
     """SET CONSTRAINTS; `names` of None means ALL."""
 
@@ -180,7 +181,7 @@ class SetConstraints:
     parts: tuple[tuple[str, ...], ...]
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Truncate:
     """TRUNCATE, with its RESTART IDENTITY and CASCADE options. `only` tells which tables have ONLY."""
 
@@ -191,7 +192,7 @@ class Truncate:
     only: tuple[bool, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CreateTableAs:
     """CREATE TABLE AS.
 
@@ -222,7 +223,7 @@ class CreateTableAs:
     on_conflict: ConflictPolicy = NO_POLICY
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Show:
     """SHOW; the words in lower case, quoted names as they are. `position` is the first word's in `text`."""
 
@@ -231,7 +232,7 @@ class Show:
     text: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class LockTables:
     """LOCK TABLE. Each table has its name and the text that spells it. `only` tells which have ONLY."""
 
@@ -242,7 +243,7 @@ class LockTables:
     only: tuple[bool, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Listen:
     """LISTEN or UNLISTEN. An empty channel means all."""
 
@@ -250,7 +251,7 @@ class Listen:
     listens: bool
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Notify:
     """NOTIFY."""
 
@@ -258,7 +259,7 @@ class Notify:
     payload: str
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class InvalidateConstraints:
     """``UPDATE pg_constraint SET convalidated = false``. `query` selects the OIDs of the constraints."""
 

@@ -8,18 +8,19 @@ A table is ``name [WHERE condition]``. The condition belongs to that table alone
 could be read as belonging to all, so it needs parentheses there, unless every table has one.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any
 
 from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.engine.query.semantics.parameters import in_order
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.operators import read_expression
 from exdbsql.schema.syntax.reader import Placeholders, Reader, syntax_error
 from exdbsql.schema.types.token_reader import TokenReader
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Conditions:
     """The WHERE clauses of a statement.
 
@@ -37,7 +38,7 @@ class Conditions:
         return {table: with_parameters(condition, values) for table, condition in self.by_table.items()}
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Exchange:
     """SCATTER (`push`) or GATHER; None means all. `keep` is "source" or "target", or None: refuse conflicts."""
 
@@ -49,7 +50,7 @@ class Exchange:
     parameters: Any = None
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Evict:
     """EVICT."""
 

@@ -1,7 +1,6 @@
 """Parses the statements that run the query of a materialized view."""
 
-from dataclasses import dataclass
-
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.ddl.materialized_views import read_query, read_with_data
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists
 from exdbsql.schema.ddl.storage import accept_tablespace, accept_view_parameters
@@ -9,7 +8,7 @@ from exdbsql.schema.model.table import StorageOption
 from exdbsql.schema.types.token_reader import TokenReader
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Materialize:
     """CREATE MATERIALIZED VIEW if there is a `query`, otherwise REFRESH MATERIALIZED VIEW."""
 

@@ -16,7 +16,6 @@ In all cases the statement is rolled back and the database stays available.
 
 import threading
 from contextlib import suppress
-from dataclasses import dataclass
 from math import inf
 from queue import Empty
 from typing import Final
@@ -24,6 +23,7 @@ from typing import Final
 from exdbsql.common.cancellation import Cancellation, StatementCancelled, executing
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.memory import MAKING_ROOM
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.preemption import unpatched
 from exdbsql.schema.base.size_limits import MEMORY_CHECKS
@@ -63,7 +63,7 @@ class DeleteTooLarge(NodeOutOfMemory):
     hint = "Delete fewer rows in each transaction. TRUNCATE and DROP TABLE also work on a full node."
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Limits:
     """The statement limits of one session. None means unlimited."""
 
@@ -80,7 +80,7 @@ class Limits:
         return max(pause, _SHORTEST_PAUSE_S)
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class _Seen:
     """A step of a running statement, and the counters at which it was first seen."""
 

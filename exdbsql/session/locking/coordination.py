@@ -6,16 +6,17 @@ The holder of a LOCK TABLE or an advisory lock asks the leader before each repli
 lock. The loss of an advisory lock also ends the session (:mod:`exdbsql.cluster.host.advisory_watch`).
 """
 
+from __future__ import annotations
+
 import logging
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Mapping
 from contextlib import suppress
 from functools import partial
 from time import monotonic
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.cluster.features import SYSTEM_ROWS
-from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.locks.server import RECONNECT_S
 from exdbsql.cluster.locks.table import LockRequest, Space
 from exdbsql.commands.configuration.settings import Settings
@@ -34,6 +35,9 @@ from exdbsql.session.locking.ordered_sequences import OrderedSequences
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.transactions.notifications import SessionNotifications
 from exdbsql.session.transactions.session_ids import SessionIds
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 
 log = logging.getLogger("exdbsql.service")
 

@@ -1,20 +1,24 @@
 """The locks of a database: a lock table in this process and, in a cluster, the leader's."""
 
+from __future__ import annotations
+
 from collections.abc import Collection, Hashable, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import count
 from math import inf
 from time import monotonic
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
-from exdbsql.cluster.host.lock_calls import LockCalls
 from exdbsql.cluster.locks.table import WAITING, LockInfo, LockRequest, LockTable, Owner, Space, describe
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call
-from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.lock_modes import COMMIT_REPLACE, RELATIONS, STRONG
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.session.locking.recent_claims import RecentClaims
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.host.lock_calls import LockCalls
+    from exdbsql.replication.replicator import Replication
 
 _WAITING_SESSIONS: Final = ("waiting sessions",)
 """A guard that makes all optimistic commits of a standalone database take locks."""

@@ -9,13 +9,14 @@ In a cluster, a transaction with waiting locks notes the node's lock epoch befor
 SHARE. It can commit only while that epoch lasts (:mod:`exdbsql.cluster.replica.lock_epochs`).
 """
 
+from __future__ import annotations
+
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from contextlib import suppress
 from math import inf
 from time import monotonic, time
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.cluster.host.lock_calls import LockCalls
 from exdbsql.cluster.locks.client import CommitLocks, LockClient, SequenceCall
 from exdbsql.cluster.locks.table import BUSY, DEADLOCK, GRANTED, LockRequest, Space
 from exdbsql.cluster.locks.weak import WeakHolder
@@ -30,6 +31,9 @@ from exdbsql.schema.errors import ClusterError, Error, OperationalError
 from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.locking.lock_manager import LockManager, Locks
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.host.lock_calls import LockCalls
 
 POLL_S: Final = 0.05
 

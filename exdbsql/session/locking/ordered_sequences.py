@@ -9,7 +9,6 @@ A single value for the primary key of the statement's table comes with the lock 
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
 from operator import length_hint
 from typing import Any, Final
 
@@ -19,6 +18,7 @@ from exdbsql.cluster.locks.table import Space
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.sequences import Position, exhausted
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ClusterError, Error, ProgrammingError
 from exdbsql.schema.model.table import REPLICATED, Sequence
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
@@ -29,7 +29,7 @@ LARGEST_GUESS: Final = 4096
 """The most values that a statement draws without knowing that it needs them."""
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class _Draw:
     """A statement's latest draw from one sequence. `total` also counts its earlier ones.
 

@@ -10,7 +10,6 @@ In a cluster, the locks of new keys and referenced rows are queued, so that they
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
-from dataclasses import dataclass
 from functools import lru_cache
 from itertools import filterfalse
 from time import monotonic
@@ -28,6 +27,7 @@ from exdbsql.engine.txn.row_locker import Need, Space, is_written_by_others
 from exdbsql.engine.txn.row_locks import changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base import lock_modes as modes
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.lock_modes import CLAIM, KEY_SHARE, SHARED
 from exdbsql.schema.model.table import REPLICATED, TableKind
 from exdbsql.session.locking.lock_manager import LockManager
@@ -40,7 +40,7 @@ _COVER_KEY_SHARE: Final = _COVER_UPDATED | modes.UPDATED | SHARED
 """The locks that conflict with all that KEY_SHARE conflicts with."""
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class _Queued:
     needs: Sequence[Need]
     verify: Callable[[], None]

@@ -16,9 +16,8 @@ from exdbsql.engine.ddl.table_locks import implied_locks, indexed_tables, is_con
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.system.transaction_ids import lost_id, write_outcome
-from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.engine.txn.triggers.deferred import fire_deferred
-from exdbsql.replication.replicator import goes_through_log
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError

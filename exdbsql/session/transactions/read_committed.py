@@ -23,7 +23,6 @@ of more than `MAX_ROWS` rows.
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from functools import partial
@@ -39,6 +38,7 @@ from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.deferral import Deferral
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ConflictError
 from exdbsql.session.transactions.attempts import retry
 from exdbsql.session.transactions.transaction_block import TransactionBlock
@@ -75,7 +75,7 @@ def _kept(value: Any) -> Any:
     return value
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class _Entry:
     """A statement that has run. `before` has the session's values at its start, and `given` what it took from sequences."""
 

@@ -6,7 +6,6 @@ is *failed* until ROLLBACK or ROLLBACK TO SAVEPOINT.
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from time import perf_counter
 
@@ -21,6 +20,7 @@ from exdbsql.engine.txn.transaction import Savepoint, StartTimes, Transaction, i
 from exdbsql.replication.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.isolation_levels import SERIALIZABLE
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.session.locking.coordination import SessionCoordination
@@ -31,7 +31,7 @@ from exdbsql.session.transactions.transaction_modes import UNSPECIFIED, Transact
 _NO_CURSORS: frozenset[OpenCursor] = frozenset()
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class NamedSavepoint:
     """A named transaction position with its statement log length, settings, cursors and access mode."""
 

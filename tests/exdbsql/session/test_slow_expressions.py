@@ -184,7 +184,7 @@ def test_lost_attempts_count_towards_the_limit(con, monkeypatch, without_attempt
         raise TimeoutError
 
     monkeypatch.setattr(regular_expressions, "thread_time", itertools.count().__next__)
-    monkeypatch.setattr(regular_expressions, "search_in_child", search_in_child)
+    monkeypatch.setattr(search_process, "search_in_child", search_in_child)
     with pytest.raises(OperationalError, match="longer than 5 s") as caught:
         con.execute(SLOW[name])
     assert caught.value.sqlstate == "54001"

@@ -6,13 +6,14 @@ As in PostgreSQL, the functions of one nesting level run side by side, and the i
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, ProjectSet, rewrite, used_rels, walk
 from exdbsql.engine.query.ir.volatility import differs_per_row
 from exdbsql.engine.query.library.record_values import as_records
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType, record_of
 from exdbsql.schema.values.record import Shape
@@ -20,7 +21,7 @@ from exdbsql.schema.values.record import Shape
 Columns = tuple[tuple[str, SqlType], ...]
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class SetCalls:
     """The set-returning functions of one select list. Until `expand`, their values are the columns of `rel`."""
 

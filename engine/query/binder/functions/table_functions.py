@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder.functions.set_returning import Columns, SetCalls
@@ -16,6 +16,7 @@ from exdbsql.engine.query.library.record_values import record_fields
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.column_names import column_name
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, JSON, JSONB, TEXT, SqlType, record_of
@@ -27,7 +28,7 @@ if TYPE_CHECKING:
 _RECORDS = ("jsonb_to_recordset", "jsonb_to_record", "json_to_recordset", "json_to_record")
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class _Function:
     """A function in FROM: its call, and its columns. A scalar function returns values instead of rows."""
 
@@ -37,7 +38,7 @@ class _Function:
     is_scalar: bool = False
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class _OutermostCall(SetCalls):
     """Receives the call of a set-returning function in FROM, which is `node`, and the columns of its rows."""
 

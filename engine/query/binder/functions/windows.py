@@ -6,7 +6,7 @@ Each call becomes a column of a new relation. Windows are evaluated after groupi
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Final
 
 from exdbsql.engine.query.binder.functions import aggregates, calls
@@ -30,6 +30,7 @@ from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import (
@@ -54,7 +55,7 @@ _RANKS: Final = {
 }
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class WindowCalls:
     """The window functions of one SELECT; `rel` is the relation of their values, `named` the WINDOW clause."""
 

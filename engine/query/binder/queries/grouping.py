@@ -8,7 +8,7 @@ column is functionally dependent and becomes another key.
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TypeGuard, TypeVar
 
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
@@ -19,6 +19,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.grouping_sets import with_nulls
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import leftmost
 from exdbsql.schema.types.sql_types import INTEGER
@@ -28,7 +29,7 @@ T = TypeVar("T")
 _KEY_PLACE = 1_000_000  # calls are numbered from here until the count of keys is known
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Grouping:
     """Keys and aggregates of one SELECT; `rel` is the relation of the groups.
 

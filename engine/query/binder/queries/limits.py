@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
@@ -27,6 +27,7 @@ from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT
 
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 _MOST: Final = 2**63 - 1
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class Limits:
     """The counts of one query. None stands for a missing clause."""
 

@@ -10,7 +10,7 @@ As in PostgreSQL, grouped queries and the nullable side of an outer join are rej
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.ir.plan import (
@@ -30,6 +30,7 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
@@ -53,7 +54,7 @@ class Clause(NamedTuple):
         return f"FOR {self.strength}"
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class InheritedClause:
     """The clause that a view or subquery inherits. Binding its query sets `locks` and `has_tables`.
 

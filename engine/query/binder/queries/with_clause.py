@@ -7,7 +7,7 @@ modifies data. SEARCH, CYCLE and mutual recursion are not supported.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from graphlib import CycleError, TopologicalSorter
 from typing import TYPE_CHECKING
 
@@ -30,6 +30,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import convert_outputs, settle
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.query.binder.queries.query import QueryBinder
 
 
-@dataclass(frozen=True, slots=True)
+@lazy_dataclass(frozen=True)
 class CommonTable:
     """A common table expression that is in scope. `columns` is None for a change without RETURNING."""
 
@@ -61,7 +62,7 @@ class CommonTable:
         return CteScan(rel, self.number, alias, width, self.table_rel, self.is_materialized, self.definition)
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class BoundTable:
     """One common table: its plan, or the statement that changes a table."""
 
@@ -71,7 +72,7 @@ class BoundTable:
     table_rel: int | None = None
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class CommonTables:
     """Binds WITH clauses. `made` lists each table after those that it reads."""
 

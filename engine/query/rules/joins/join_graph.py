@@ -13,17 +13,17 @@ Sets of relations are bit masks of their positions in `JoinGraph.relations`.
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass
 
 from exdbsql.engine.query.ir.expressions import Expr, conjuncts
 from exdbsql.engine.query.ir.plan import Filter, FunctionScan, Join, Plan, provided_rels, used_rels, walk
 from exdbsql.engine.query.ir.volatility import differs_per_row, may_move, needs_guard
 from exdbsql.engine.query.rules.conditions.equal_columns import with_implied
 from exdbsql.engine.query.rules.conditions.pushdown import push
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.recursion import recursive
 
 
-@dataclass(slots=True)
+@lazy_dataclass()
 class Relation:
     """One input of the joins. It follows the relations in `needs`. `on` is None unless it is nullable."""
 
@@ -38,7 +38,7 @@ class Relation:
         return self.on is None and not self.needs
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Edge:
     """A condition that applies once the relations in `needs` are joined. A join tests one edge of each `group`."""
 

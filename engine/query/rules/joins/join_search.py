@@ -10,7 +10,7 @@ table is paid in full. These plans also grow greedily.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from operator import attrgetter
 from typing import Final
 
@@ -23,6 +23,7 @@ from exdbsql.engine.query.rules.costing.costs import Cost, cost
 from exdbsql.engine.query.rules.costing.estimates import estimate, relations_of, share_of
 from exdbsql.engine.query.rules.joins.join_graph import Edge, JoinGraph, Relation
 from exdbsql.engine.query.rules.joins.join_methods import RUNS, JoinMethods
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.base.recursion import recursive
 
@@ -32,7 +33,7 @@ _GREEDY_STEPS: Final = 1000
 """Limits the number of leading relations that are tried. Each takes steps in the square of the relations."""
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class _Step:
     """What joining one right side by some edges means for any left side.
 
@@ -45,7 +46,7 @@ class _Step:
     passing: float = 1.0
 
 
-@dataclass(slots=True, eq=False)
+@lazy_dataclass(eq=False)
 class Tree:
     """One `relation`, or the join of `inputs`.
 
