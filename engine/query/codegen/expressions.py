@@ -154,7 +154,7 @@ class ExpressionCompiler:
                 test, name = self._tested(expr.arg)
                 return f"(None if {test} is None else not {name})"
             case IsNull():
-                if not expr.arg.nullable and gives_the_same(expr.arg):
+                if not expr.arg.nullable and isinstance(expr.arg, Column | Const):  # Other operands can raise errors.
                     return str(expr.negated)
                 return f"({self.value(expr.arg)} is {'not ' if expr.negated else ''}None)"
             case IsTruth():
