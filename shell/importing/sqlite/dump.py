@@ -13,9 +13,9 @@ from exdbsql.shell.importing.sqlite.syntax import elements, fold, split_at, toke
 
 BLOCK_CHARACTERS = 256 * 1024
 _COMMENT: Final = r"--[^\n]*+\n|/\*.*?\*/"
-_BLANK: Final = re.compile(rf"(?:\s+|{_COMMENT})*+", re.DOTALL)
+_BLANK: Final = re.compile(rf"(?>\s+|{_COMMENT})*+", re.DOTALL)
 _TO_SEMICOLON: Final = re.compile(
-    rf"""(?:[^;'"`\[/-]++|'[^']*+'|"[^"]*+"|`[^`]*+`|\[[^\]]*+\]|{_COMMENT}|-(?!-)|/(?!\*))*+;""", re.DOTALL
+    rf"""(?>[^;'"`\[/-]++|'[^']*+'|"[^"]*+"|`[^`]*+`|\[[^\]]*+\]|{_COMMENT}|-(?!-)|/(?!\*))*+;""", re.DOTALL
 )
 # A dump has one line for each row. SQLite runs them faster as one statement.
 _ROW: Final = r"\([\w,.+-]*+(?:'[^'\n]*+'[\w,.+-]*+)*\);"
