@@ -12,7 +12,7 @@ from exdbsql.schema.base.passwords import derive_keys, parse_verifier, password_
 from exdbsql.shell.cli import main
 from exdbsql.shell.connection.link import Link
 
-GOLDEN = Path(__file__).parent / "golden"
+GOLDEN = Path(__file__).parent / "psql"
 
 
 def run(script, *options):
