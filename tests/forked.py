@@ -74,7 +74,12 @@ def _start(request: bytes, files: list[int]) -> int:
         turn = next(_turns)
         if turn == len(_interpreters):
             _interpreters.append(Interpreter())
-        return _interpreters[turn].start(request, files)
+        try:
+            return _interpreters[turn].start(request, files)
+        except BaseException:
+            # After a test's timeout, the late answer would give the next test the ID of another process.
+            _interpreters[turn] = Interpreter()
+            raise
 
 
 class Popen(subprocess.Popen):  # type: ignore[type-arg]  # text or bytes, as its arguments say

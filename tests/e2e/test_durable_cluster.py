@@ -16,6 +16,7 @@ import exdbsql
 import local_cluster
 from forked import Popen
 from local_cluster import LocalCluster
+from waiting import eventually
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 BLACKOUTS = 3
@@ -136,6 +137,9 @@ def test_nothing_is_lost_when_all_nodes_are_killed(durable_cluster: LocalCluster
         threads = [threading.Thread(target=client.run) for client in (*writers, scatters)]
         for thread in threads:
             thread.start()
+        if blackout == 0:  # A busy machine may commit nothing within the delay below.
+            for client in (*writers, scatters):
+                eventually(lambda client=client: len(client.acknowledged) > 3)
         stop.wait(rng.uniform(0.5, 1.0))
         order = [0, 1, 2]
         rng.shuffle(order)
