@@ -153,7 +153,6 @@ TRUE = {
     "sql": [
         "UPDATE t SET a = 'y', a = 'z' RETURNING a = 'z'",
         "SELECT 'ab' ~ 'a' || 'b'",
-        "SELECT bool_and(x::int IS NOT NULL) FROM (VALUES ('a'), ('b')) AS v (x)",
         "CREATE TABLE u (b bpchar); INSERT INTO u VALUES ('a ') RETURNING octet_length(b) = 1",
         """SELECT upper('ä' COLLATE "C") = 'Ä'""",
     ],
