@@ -33,7 +33,9 @@ try:
 except ModuleNotFoundError:
     skip("Django is not installed: pip install -e '.[bench]'")
 
-REQUESTS_PER_ROUND = 9
+FIRST_REQUESTS = 9
+"""The first round is short, so that it shows the cost of new statements."""
+LATER_REQUESTS = 60
 
 
 class TimedDatabase(DatabaseWrapper):
@@ -72,15 +74,17 @@ def install(dsns: Sequence[str], stack: ExitStack) -> Iterator[TimedDatabase]:
     return cycle(nodes)
 
 
-def serve(view: Callable[[Random], object], nodes: Iterator[TimedDatabase], seed: str) -> tuple[float, list[object]]:
+def serve(
+    view: Callable[[Random], object], nodes: Iterator[TimedDatabase], seed: str, count: int
+) -> tuple[float, list[object]]:
     """Run one round of one kind of request. Return the mean milliseconds and the answers."""
     random, seconds, answers = Random(seed), 0.0, []
-    for _ in range(REQUESTS_PER_ROUND):
+    for _ in range(count):
         node = connections["default"] = next(nodes)
         node.seconds = 0.0
         answers.append(view(random))
         seconds += node.seconds
-    return 1000 * seconds / REQUESTS_PER_ROUND, answers
+    return 1000 * seconds / count, answers
 
 
 def measure(servers: Sequence[Sequence[str]], rounds: int, only: Sequence[str] = ()) -> dict[str, list[list[float]]]:
@@ -101,8 +105,9 @@ def measure(servers: Sequence[Sequence[str]], rounds: int, only: Sequence[str] =
         rotations = [install(dsns, stack) for dsns in servers]
         gc.freeze()  # Otherwise a collection of Django's own objects can count as database time.
         for number in range(rounds):
+            count = LATER_REQUESTS if number else FIRST_REQUESTS
             for name in names:
-                results = [serve(REQUESTS[name], nodes, f"{name} {number}") for nodes in rotations]
+                results = [serve(REQUESTS[name], nodes, f"{name} {number}", count) for nodes in rotations]
                 for series, (milliseconds, answers) in zip(times[name], results, strict=True):
                     series.append(milliseconds)
                     if answers != results[0][1]:
@@ -114,7 +119,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--nodes", type=int, nargs="+", default=[1, 3], help="sizes of the clusters to start")
     parser.add_argument("--dsn", action="append", help="use this server and start none; separate nodes by commas")
-    parser.add_argument("--rounds", type=int, default=8)
+    parser.add_argument("--rounds", type=int, default=4)
     parser.add_argument("--only", nargs="+", default=[], metavar="WORD", help="requests whose name has such a word")
     options = parser.parse_args()
     if options.rounds < 2:
@@ -128,7 +133,8 @@ def main() -> None:
             names = ["PostgreSQL", *map(cluster_name, options.nodes)]
         method = (
             f"Django {django.__version__} with psycopg {psycopg.__version__}, beside {version_of(servers[0][0])}. "
-            f"{options.rounds} interleaved rounds of {REQUESTS_PER_ROUND} requests of each kind."
+            f"A first round of {FIRST_REQUESTS} requests of each kind, then {options.rounds - 1} interleaved rounds of "
+            f"{LATER_REQUESTS}."
         )
         times = measure(servers, options.rounds, options.only)
     if not times:

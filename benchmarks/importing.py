@@ -105,7 +105,7 @@ def compare(url: str, small: Path, large: Path, options: argparse.Namespace) -> 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--rows", type=int, default=600_000)
-    parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--source", action="append", choices=SOURCES, help="measure only this source; repeatable")
     options = parser.parse_args()
     with TemporaryDirectory() as small, TemporaryDirectory() as large, exdbsql_nodes(1, flush=True) as (url,):
@@ -114,7 +114,7 @@ def main() -> None:
             write_databases(Path(folder), count)
         report(
             f"{options.rows:,} rows of five columns into a durable standalone server, timed from the start of the command.\n"
-            f"COPY is `\\copy` of the CSV file into the same table. Runs of each: {options.rounds}.",
+            f"COPY is `\\copy` of the CSV file into the same table. Medians of {options.rounds} interleaved runs.",
             [header("Source", "Rows/s", "COPY, rows/s", "Ratio", "Client MB, a tenth of the rows", "Client MB")],
             (
                 row(title, *compare(url, Path(small, name), Path(large, name), options))

@@ -45,6 +45,7 @@ SECTIONS = {
     "django": Section("django_requests.py", "--rounds 2"),
     "statements": Section("statements.py", "--rows 20000"),
     "memory": Section("memory.py", "--rows 20000"),
+    "import": Section("importing.py", "--rows 2000 --rounds 1"),
     "disk": Section("disk.py", "--rows 20000 --scale 1 --rounds 1 --statement-rows 2000"),
     "disk-cluster": Section("disk_cluster.py", "--megabytes 30 --scale 1"),
     "sites": Section("sites.py", "--sites 2 --history 200 --collected 2000 --idle-seconds 1"),
@@ -52,6 +53,7 @@ SECTIONS = {
     "routines": Section("routines.py", "--rounds 1 --seconds 0"),
     "lookups": Section("lookups.py", "--rows 2000 --rounds 1 --seconds 0"),
     "embedded": Section("application.py --modes default,locks", "--orders 2000 --rounds 1"),
+    "startup": Section("startup.py", "--rounds 1"),
 }
 
 

@@ -89,7 +89,7 @@ def edit_profile(random: Random) -> object:
 
 def add_favorite(random: Random) -> object:
     favorite, is_new = Favorite.objects.get_or_create(
-        customer_id=random.randint(1, 8), product_id=random.randint(1, 8), defaults={"saved": data.moment(random)}
+        customer_id=random.randint(1, 13), product_id=random.randint(1, 13), defaults={"saved": data.moment(random)}
     )
     return favorite.pk, favorite.saved, is_new
 
