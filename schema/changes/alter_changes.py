@@ -14,6 +14,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
 from exdbsql.schema.changes.action_order import in_steps, in_valid_order
 from exdbsql.schema.changes.alter_rules import (
@@ -78,6 +79,7 @@ if TYPE_CHECKING:
 def alter_table(dictionary: "Dictionary", stmt: AlterTable) -> "Dictionary":
     """The dictionary after all actions; its version is one higher, or the same where nothing changed."""
     if stmt.name not in dictionary.tables:
+        refuse_system_relation(stmt.name, "altering")
         if stmt.if_exists and stmt.name not in dictionary.relation_names():
             return dictionary
         if stmt.name in dictionary.relation_names():

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.alter_rules import release_indexes
 from exdbsql.schema.changes.object_renames import rename_index
 from exdbsql.schema.changes.type_rules import require_no_composite
@@ -21,6 +22,7 @@ def create_index(dictionary: "Dictionary", stmt: CreateIndex) -> "Dictionary":
     taken = dictionary.relation_names()
     if stmt.if_not_exists and stmt.index.name in taken:
         return dictionary
+    refuse_system_relation(stmt.index.table, "an index on")
     index = complete_index(stmt.index, dictionary.table(stmt.index.table), taken)
     require_no_composite(index.name, dictionary.types)
     return dictionary.changed(indexes=dictionary.indexes.set(index.name, index))

@@ -8,6 +8,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.identifiers import combined_name, did_you_mean, quote_name, quote_text
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.persistent_map import PersistentMap
+from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.changes.exclusion_changes import add_exclusion
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, without_foreign_keys
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
@@ -97,6 +98,7 @@ def _require_may_be_missing(dictionary: "Dictionary", name: str, if_exists: bool
         hint = f"Use DROP {found} to remove it." if found != "CONSTRAINT" else None
         raise ProgrammingError(f'"{name}" is not a table', sqlstate=sqlstate.WRONG_OBJECT_TYPE, hint=hint)
     if not if_exists:
+        refuse_system_relation(name, "dropping")
         message = f'relation "{name}" does not exist'
         hint = did_you_mean(name, dictionary.tables)
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint=hint)

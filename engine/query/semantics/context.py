@@ -21,6 +21,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
+from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -364,6 +365,7 @@ class StatementContext:
         name = self.relation_name(node)
         table = self.dictionary.tables.get(name)
         if table is None:
+            refuse_system_relation(name, "changing")  # FROM resolves system relations before tables
             raise self.error(
                 node,
                 f'relation "{".".join(node.parts)}" does not exist',

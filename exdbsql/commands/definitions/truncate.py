@@ -16,6 +16,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.deferred import check_not_in_use
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK
+from exdbsql.schema.catalogs.read_only import refuse_system_relation
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterSequence
 from exdbsql.schema.model.partition_references import keys_to_rows
@@ -38,6 +39,7 @@ def truncate(session: CommandSession, database: CommandDatabase, statement: Trun
     for name, only in zip(statement.tables, statement.only, strict=True):
         store = tables.get(name)
         if store is None and name not in session.dictionary.relation_names():
+            refuse_system_relation(name, "truncating")
             hint = did_you_mean(name, tables)
             raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE, hint=hint)
         if store is None or store.definition.query is not None:
