@@ -11,17 +11,15 @@ from exdbsql.shell.importing.mysql.operands import (
     as_moment,
     as_number,
     as_text,
-    build,
     decimal,
-    enclosed,
     has_type,
     is_float,
     is_integer,
     is_text,
     scale,
-    typed,
 )
 from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError
+from exdbsql.shell.importing.translation.templates import build, enclosed, typed
 
 _DOUBLE: Final = "double precision"
 _DIVISION_PLACES: Final = 4  # div_precision_increment

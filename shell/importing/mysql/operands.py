@@ -3,35 +3,16 @@
 import re
 from typing import Final
 
-import sqlglot
 from sqlglot import exp
 
 from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError
+from exdbsql.shell.importing.translation.templates import build
 
 # These types exist only during translation. They mark text that MySQL compares by code point, and sorts by position.
 EXACT_TEXT: Final = "name"
 ENUM_TEXT: Final = "bpchar"
 
 _TYPE: Final = exp.DataType.Type
-
-
-def typed(node: Node, type_name: str) -> Node:
-    """Sets the type of a node."""
-    node.type = exp.DataType.build(type_name, dialect="postgres")
-    return node
-
-
-def build(template: str, type_name: str, *operands: Node) -> Node:
-    """Returns an expression in the target's dialect, in which the columns a, b and c stand for the operands."""
-    root = exp.Paren(this=sqlglot.parse_one(template, read="postgres"))
-    for column in list(root.find_all(exp.Column)):
-        column.replace(enclosed(operands["abc".index(column.name)].copy()))
-    return typed(enclosed(root.this), type_name)
-
-
-def enclosed(node: Node) -> Node:
-    """Puts an operator in parentheses."""
-    return exp.Paren(this=node) if isinstance(node, exp.Binary | exp.Predicate | exp.Not) else node
 
 
 def has_type(node: Node, *types: object) -> bool:

@@ -14,20 +14,18 @@ from exdbsql.shell.importing.mysql.operands import (
     as_moment,
     as_number,
     as_text,
-    build,
     decimal,
-    enclosed,
     has_type,
     is_boolean,
     is_float,
     is_integer,
     is_text,
     scale,
-    typed,
 )
 from exdbsql.shell.importing.steps import Name
 from exdbsql.shell.importing.translation.expressions import Node, Relation, Translator, UntranslatableError
 from exdbsql.shell.importing.translation.names import literal, qualified
+from exdbsql.shell.importing.translation.templates import build, enclosed, typed
 
 _TYPE: Final = exp.DataType.Type
 _CALL_PREFIX: Final = "mysql_call_"
