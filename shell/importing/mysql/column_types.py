@@ -52,16 +52,18 @@ def count_misfits(column: SourceColumn, constants: Sequence[bytes]) -> int:
     return sum(each == b"''" for each in constants) if column.type == "enum" else 0
 
 
-def target_type(column: SourceColumn, *, has_misfits: bool, is_key: bool) -> str:
-    """Returns the SQL type. A key is never boolean, so that both sides of a foreign key agree."""
+def target_type(column: SourceColumn, *, has_misfits: bool, keep_number: bool) -> str:
+    """Returns the SQL type. With `keep_number`, tinyint(1) does not become boolean."""
     if has_misfits and column.type in _WIDER:
         return _WIDER[column.type]
-    if _is_flag(column) and not (has_misfits or is_key):
+    if _is_flag(column) and not (has_misfits or keep_number):
         return "boolean"
     if column.type == "bit" and column.arguments in ([], ["1"]):
         return "boolean"
     if column.type in TEXTS and column.arguments == ["0"]:
         return "varchar(1)"
+    if column.type == "float" and column.arguments:
+        return "double precision"  # The dump can have more digits than real keeps.
     if column.holds_json:
         return "jsonb"
     if column.unsigned and column.type in _UNSIGNED:
@@ -78,6 +80,10 @@ def type_difference(column: SourceColumn, chosen: str) -> str | None:
         return "text with NUL characters became bytea in UTF-8"
     if column.unsigned and column.type == chosen == "bigint":
         return "bigint unsigned became bigint, which holds the present values but none from 2^63"
+    if column.type == "year":
+        return "year became smallint, so 99 no longer means 1999"
+    if chosen == "double precision" and column.arguments[1:]:
+        return "new values are not rounded to the declared decimal places"
     if column.holds_json:
         return "JSON text became jsonb, which does not keep spacing, key order or duplicate keys"
     return "enum became text with a check, and sorts alphabetically" if column.type == "enum" else None

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from exdbsql.shell.importing.mysql.clauses import Clauses
 from exdbsql.shell.importing.mysql.script import DumpError
 
+CASE_SENSITIVE: Final = ("_bin", "_cs", "_cs_ks", "binary")  # the endings of collations
 _KEY_KINDS: Final = ("PRIMARY", "UNIQUE", "FULLTEXT", "SPATIAL", "VECTOR KEY", "FOREIGN", "CHECK", "KEY", "INDEX")
 _STORAGE_OPTIONS: Final = (
     *("ENGINE", "ROW_FORMAT", "KEY_BLOCK_SIZE", "PAGE_CHECKSUM", "TRANSACTIONAL", "PACK_KEYS", "CHECKSUM"),
@@ -72,6 +73,11 @@ class SourceTable:
                 self._add(action)
             elif not action.accept("DISABLE KEYS", "ENABLE KEYS"):
                 self._set_options(action)
+
+    def collations(self) -> dict[str, str]:
+        """Returns the collation or character set of each text column. It is "" if the dump names none."""
+        texts = {key: each for key, each in self.columns.items() if each.type.endswith(("char", "text", "enum", "set"))}
+        return {key: (each.collation or self.collation).lower() for key, each in texts.items() if not each.holds_json}
 
     def _set_options(self, clauses: Clauses) -> None:
         unknown = []

@@ -10,7 +10,7 @@ from exdbsql.shell.importing.mysql.constants import decode
 from exdbsql.shell.importing.mysql.definitions import Key, SourceTable
 from exdbsql.shell.importing.mysql.rows import Reading, Rows
 from exdbsql.shell.importing.mysql.script import DumpError, Script
-from exdbsql.shell.importing.mysql.variables import Variables
+from exdbsql.shell.importing.mysql.variables import SAVED_FOR_DEFINITION, SAVED_FOR_DUMP, Variables
 from exdbsql.shell.importing.steps import Omission
 
 SourceName: TypeAlias = tuple[str, str]  # the database and the object
@@ -18,7 +18,15 @@ SourceName: TypeAlias = tuple[str, str]  # the database and the object
 _PROGRAMS: Final = ("TRIGGER", "PROCEDURE", "FUNCTION", "EVENT", "PACKAGE")
 _INDEXES: Final = ("UNIQUE INDEX", "FULLTEXT INDEX", "SPATIAL INDEX", "INDEX")
 _OBJECTS: Final = ("TABLE", "VIEW", "SEQUENCE", "DATABASE", "SCHEMA", *_INDEXES, *_PROGRAMS)
-_WITHOUT_EFFECT: Final = ("LOCK", "UNLOCK", "START TRANSACTION", "BEGIN", "COMMIT", "FLUSH", "ALTER DATABASE", "DROP")
+_WITHOUT_EFFECT: Final = (
+    *("FLUSH", "ALTER DATABASE"),
+    *(f"DROP {kind}" for kind in ("SEQUENCE", "DATABASE", "SCHEMA", *_PROGRAMS)),
+)
+_CLOSED_BY: Final = {"LOCK": "UNLOCK", "START TRANSACTION": "COMMIT", "BEGIN": "COMMIT"}
+_PLACEHOLDER: Final = re.compile(r"SELECT\s+(?:1|NULL) AS ")  # A real definition has "select" in lower case.
+_UNCHECKED: Final = Omission(
+    "completeness", "the dump has no end marker, so missing rows or tables at its end cannot be detected"
+)
 _SYSTEM_DATABASES: Final = frozenset({"mysql", "sys", "performance_schema", "information_schema"})
 
 
@@ -52,6 +60,9 @@ class Dump:
         self._script, self._spool, self._encoding = script, spool, encoding
         self._variables = Variables()
         self._database = ""
+        self._awaited: set[str] = set()  # the statements that must still follow
+        self._placeholders: set[SourceName] = set()  # the views whose definitions must still follow
+        self._has_end_marker = False  # whether closing SET statements must follow the last CREATE or INSERT
         # The last statement if it was an INSERT. Most statements repeat it with other rows.
         self._insert: tuple[bytes, Rows, Reading] | None = None
 
@@ -64,21 +75,36 @@ class Dump:
             if self._insert:
                 self._insert[1].add(self._script, self._insert[2])
         self._end_insert()
-        if self._variables.unrestored:
-            raise DumpError("the dump is incomplete: its closing SET statements are missing")
+        self._check_completeness()
         if not (self.tables or self.views or self.sequences or self.omissions):
             raise DumpError("the dump has no tables")
+        if not self._has_end_marker:
+            self.omissions.append(_UNCHECKED)
         self._drop_system_databases()
+
+    def _check_completeness(self) -> None:
+        if self._variables.unrestored:
+            raise DumpError("the dump is incomplete: its closing SET statements are missing")
+        if self._awaited:
+            raise DumpError(f"the dump is incomplete: its last {min(self._awaited)} statement is missing")
+        if self._placeholders:
+            raise DumpError(f'the dump is incomplete: the definition of view "{min(self._placeholders)[1]}" is missing')
 
     def _run(self, statement: bytes) -> None:
         text = self._decode(statement)
         clauses = Clauses(text)
+        if clauses.peek() in {"CREATE", "INSERT", "REPLACE"}:
+            self._has_end_marker = bool(self._variables.unrestored & SAVED_FOR_DUMP)
         if clauses.accept("INSERT", "REPLACE"):
             self._start_insert(statement, clauses)
         elif clauses.accept("SET"):
             self._variables.assign(clauses)
         elif clauses.accept("USE"):
             self._database = clauses.value()
+        elif opening := clauses.accept(*_CLOSED_BY):
+            self._awaited.add(_CLOSED_BY[opening])
+        elif closing := clauses.accept(*_CLOSED_BY.values()):
+            self._awaited.discard(closing)
         elif clauses.accept("UPDATE", "DELETE", "LOAD", "ROLLBACK"):
             raise DumpError(f"{text.split()[0]} cannot be imported; run the script in MySQL and dump the result")
         elif not (self._define(clauses) or Clauses(text).accept(*_WITHOUT_EFFECT)):
@@ -128,10 +154,7 @@ class Dump:
             self._drop(name)
             self._table(name).create(clauses)
         elif kind == "VIEW":
-            self._drop(name)  # A placeholder precedes each view.
-            columns = clauses.values()
-            clauses.accept("AS")
-            self.views[name] = SourceView(columns, clauses.rest(), "INVOKER" in modifiers)
+            self._create_view(name, modifiers, clauses)
         elif kind == "SEQUENCE":
             self.sequences[name] = SourceSequence(_sequence_options(clauses))
         elif kind in _INDEXES:
@@ -142,6 +165,17 @@ class Dump:
         elif kind in _PROGRAMS and name[0] not in _SYSTEM_DATABASES:
             self.omissions.append(Omission(f'{kind.lower()} "{name[1]}"', "stored programs are not translated"))
         return True
+
+    def _create_view(self, name: SourceName, modifiers: list[str], clauses: Clauses) -> None:
+        """A dump creates each view twice: first as a placeholder that selects constants, and at its end in full."""
+        self._drop(name)
+        columns = clauses.values()
+        clauses.accept("AS")
+        self.views[name] = SourceView(columns, clauses.rest(), "INVOKER" in modifiers)
+        if name in self._placeholders:
+            self._placeholders.remove(name)
+        elif SAVED_FOR_DEFINITION in self._variables.unrestored and _PLACEHOLDER.match(self.views[name].query):
+            self._placeholders.add(name)
 
     def _set_position(self, arguments: Clauses) -> bool:
         sequence = self.sequences.get(arguments.path(self._database))

@@ -8,11 +8,13 @@ from typing import Final
 from sqlglot import exp
 
 from exdbsql.shell.importing.mysql.operands import (
+    EXACT_TEXT,
     as_moment,
     as_number,
     as_text,
     decimal,
     has_type,
+    is_exact,
     is_float,
     is_integer,
     is_text,
@@ -91,7 +93,7 @@ def _call(node: Node) -> Node:
         case "concat_ws", _:
             return typed(exp.Anonymous(this=name, expressions=[as_text(each) for each in arguments]), "text")
         case "date_format", [moment, pattern] if pattern.is_string:
-            picture = exp.Literal.string(re.sub(r"%.?|[^%]+", _format_part, pattern.name))
+            picture = exp.Literal.string("".join(map(_format_part, re.findall(r"%.?|[^%]+", pattern.name))))
             return typed(exp.Anonymous(this="to_char", expressions=[as_moment(moment), picture]), "text")
     raise UntranslatableError(f"the function {name} is not translated")
 
@@ -100,12 +102,12 @@ def _extract(node: Node) -> Node:
     return _call(exp.Anonymous(this=node.name, expressions=[node.expression]))
 
 
-def _format_part(match: re.Match[str]) -> str:
-    if not match[0].startswith("%"):
-        return '"' + re.sub(r'["\\]', r"\\\g<0>", match[0]) + '"'
-    if match[0] not in _FORMATS:
-        raise UntranslatableError(f"the date format {match[0]} is not translated")
-    return _FORMATS[match[0]]
+def _format_part(part: str) -> str:
+    if not part.startswith("%"):
+        return '"' + re.sub(r'["\\]', r"\\\g<0>", part) + '"'
+    if part not in _FORMATS:
+        raise UntranslatableError(f"the date format {part} is not translated")
+    return _FORMATS[part] + '""'  # The empty text separates fields such as YY and YYYY.
 
 
 def _now(node: Node) -> Node:
@@ -114,11 +116,17 @@ def _now(node: Node) -> Node:
 
 
 def _literal(node: Node) -> Node:
-    if node.is_string or node.name.isdecimal():
+    if node.is_string or (node.name.isdecimal() and int(node.name) < 2**63):
         return node
     if "e" in node.name.lower():
         return build(f"CAST(a AS {_DOUBLE})", _DOUBLE, node)
     return typed(node, decimal(len(node.name.partition(".")[2])))
+
+
+def _introducer(node: Node) -> Node:
+    if node.name.lower() == "_binary":
+        raise UntranslatableError("binary strings are not translated")
+    return node.expression
 
 
 def _arithmetic(node: Node) -> Node:
@@ -219,7 +227,7 @@ def _trim(node: Node) -> Node:
 def _cast(node: Node) -> Node:
     name = node.to.this.name
     if is_text(node) and not node.to.expressions:
-        return as_text(node.this)
+        return typed(as_text(node.this), "text")
     if name == "DATE":
         return build("CAST(a AS date)", "date", as_moment(node.this))
     if name in {"BIGINT", "DECIMAL", "DOUBLE"}:
@@ -234,7 +242,8 @@ def _group_concat(node: Node) -> Node:
         holder.this.set("expressions", [as_text(each) for each in holder.this.expressions])
     else:
         holder.set("this", as_text(holder.this))
-    return typed(node, "text")
+    exact = any(map(is_exact, holder.this.expressions if isinstance(holder.this, exp.Distinct) else [holder.this]))
+    return typed(node, EXACT_TEXT if exact else "text")
 
 
 RULES: Final[dict[str, Callable[[Node], Node]]] = {
@@ -246,7 +255,7 @@ RULES: Final[dict[str, Callable[[Node], Node]]] = {
     "currenttimestamp": _now,
     "extract": _extract,
     "groupconcat": _group_concat,
-    "introducer": lambda node: node.expression,
+    "introducer": _introducer,
     "literal": _literal,
     "round": _round,
     "substring": _substring,

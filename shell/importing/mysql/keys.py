@@ -31,6 +31,7 @@ def translate_key(
     subject = f'{kind} "{key.name or key.body}" of "{table.source.name}"'
     options = Clauses(key.options)
     options.accept("USING BTREE", "USING HASH")
+    differences = table.translator.collect_differences()
     try:
         if kind == "index":
             yield from (Definition(subject, sql) for sql in _index(key, options, table, names))
@@ -38,6 +39,7 @@ def translate_key(
             clause = _check(key, options, table) if kind == "check" else _foreign_key(key, options, table, tables)
             label = f"CONSTRAINT {quote(constraints.add(key.name))} " if key.name else ""
             yield Definition(subject, f"ALTER TABLE {qualified(table.name)} ADD {label}{clause}")
+        yield from (Omission(subject, each) for each in sorted(differences))
         if options:
             yield Omission(subject, f"{options.rest()} is left out")
     except UntranslatableError as error:

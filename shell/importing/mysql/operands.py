@@ -1,6 +1,7 @@
-"""Spells out the conversions that MySQL applies to operands."""
+"""Classifies operands, and spells out the conversions that MySQL applies to them."""
 
 import re
+from operator import add
 from typing import Final
 
 from sqlglot import exp
@@ -8,9 +9,10 @@ from sqlglot import exp
 from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError
 from exdbsql.shell.importing.translation.templates import build
 
-# These types exist only during translation. They mark text that MySQL compares by code point, and sorts by position.
-EXACT_TEXT: Final = "name"
-ENUM_TEXT: Final = "bpchar"
+# During translation, otherwise unused types record how MySQL compares text. Plain text is case-insensitive.
+EXACT_TEXT: Final = "name"  # case-sensitive
+ENUM_TEXT: Final = "bpchar"  # sorted by the position of the label
+EXACT_ENUM_TEXT: Final = "char"  # both
 
 _TYPE: Final = exp.DataType.Type
 
@@ -28,6 +30,38 @@ def is_boolean(node: Node) -> bool:
 def is_text(node: Node) -> bool:
     """Whether the value is text."""
     return has_type(node, *exp.DataType.TEXT_TYPES, _TYPE.BPCHAR)
+
+
+def is_exact(node: Node) -> bool:
+    """Whether the value is text with a case-sensitive collation."""
+    return has_type(node, _TYPE.NAME, _TYPE.CHAR)
+
+
+def is_enum(node: Node) -> bool:
+    """Whether the value is an enum or a set."""
+    return has_type(node, _TYPE.BPCHAR, _TYPE.CHAR)
+
+
+def ignores_case(operands: list[Node]) -> bool:
+    """Whether MySQL compares the operands as case-insensitive text."""
+    values = [each for each in operands if not isinstance(each, exp.Null)]
+    return bool(values) and all(is_text(each) and not is_exact(each) for each in values)
+
+
+def output_columns(query: Node) -> list[list[Node]]:
+    """Returns the expressions of each output column. A set operation has one for each branch."""
+    query = query.unnest()
+    if isinstance(query, exp.SetOperation):
+        return list(map(add, output_columns(query.left), output_columns(query.right)))
+    return [[each.unalias()] for each in query.selects]
+
+
+def sort_key(ordered: Node) -> Node:
+    """Returns the expression of an item of ORDER BY, which may name an output column."""
+    key, query = ordered.this, ordered.parent.parent
+    if isinstance(key, exp.Column) and not key.table and isinstance(query, exp.Query):
+        return next((each.unalias() for each in query.selects if each.alias == key.name), key)
+    return key
 
 
 def is_integer(node: Node) -> bool:

@@ -7,7 +7,8 @@ from typing import Final
 from sqlglot import exp
 
 from exdbsql.shell.importing.mysql.clauses import TOKEN
-from exdbsql.shell.importing.mysql.functions import CALLS, RULES, has_quotient, rounded
+from exdbsql.shell.importing.mysql.differences import COMPARISONS, find_differences
+from exdbsql.shell.importing.mysql.functions import CALLS, RULES, rounded
 from exdbsql.shell.importing.mysql.operands import (
     EXACT_TEXT,
     as_condition,
@@ -16,11 +17,16 @@ from exdbsql.shell.importing.mysql.operands import (
     as_text,
     decimal,
     has_type,
+    ignores_case,
     is_boolean,
+    is_enum,
+    is_exact,
     is_float,
     is_integer,
     is_text,
+    output_columns,
     scale,
+    sort_key,
 )
 from exdbsql.shell.importing.steps import Name
 from exdbsql.shell.importing.translation.expressions import Node, Relation, Translator, UntranslatableError
@@ -32,11 +38,11 @@ _CALL_PREFIX: Final = "mysql_call_"
 _UNCHANGED: Final = frozenset(
     {
         *("select", "from", "table", "tablealias", "identifier", "star", "with", "cte", "group", "order", "limit"),
-        *("offset", "distinct", "union", "intersect", "except", "null", "boolean", "var", "datatype", "datatypeparam"),
+        *("offset", "distinct", "null", "boolean", "var", "datatype", "datatypeparam"),
         *("interval", "count", "exists", "windowspec", "rownumber", "rank", "denserank", "currentdate"),
     }
 )
-_COMPARISONS: Final = ("eq", "neq", "gt", "gte", "lt", "lte", "nullsafeeq", "between", "in")
+_STRING_FUNCTIONS: Final = ("anonymous", "substring", "trim")
 _CONDITIONS: Final = {
     **dict.fromkeys(["and", "or"], ("this", "expression")),
     **dict.fromkeys(["not", "where", "having"], ("this",)),
@@ -47,10 +53,10 @@ _CONDITIONS: Final = {
 class MySQLTranslator(Translator):
     """Translates MySQL's dialect."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, only_utf8: bool) -> None:
         super().__init__("mysql", self._rewrite)
         self.sequences: dict[tuple[str, str], Name] = {}
-        self.reuses_quotients = False
+        self._only_utf8 = only_utf8
 
     def parse(self, sql: str) -> Node:
         """Parses, and hides `CALLS` from sqlglot, whose translation of them differs between its versions."""
@@ -67,6 +73,7 @@ class MySQLTranslator(Translator):
                 raise UntranslatableError("a change of character set is not translated")
         for select in tree.find_all(exp.Select):
             _flatten_joins(select)
+            _sort_groups(select)
         return tree
 
     def value(self, sql: str, table: Relation, type_name: str = "") -> str:
@@ -81,6 +88,7 @@ class MySQLTranslator(Translator):
         return self.expression(root, table)
 
     def _rewrite(self, node: Node) -> Node:
+        self.differences.update(find_differences(node, only_utf8=self._only_utf8))
         if node.key in _UNCHANGED:
             return node
         rule = _RULES.get(node.key)
@@ -88,10 +96,16 @@ class MySQLTranslator(Translator):
             raise UntranslatableError(
                 f"{node.sql_name() if isinstance(node, exp.Func) else node.key.upper()} is not translated"
             )
-        self.reuses_quotients |= node.key in {"add", "sub", "mul", "div", "sum", "avg"} and has_quotient(node)
-        exact = any(has_type(child, _TYPE.NAME) for child in node.iter_expressions())
+        # The result of a string function inherits a case-sensitive collation from any argument.
+        exact = node.key in _STRING_FUNCTIONS and any(map(is_exact, node.iter_expressions()))
         result = rule(node)
         return typed(result, EXACT_TEXT) if exact and is_text(result) else result
+
+
+def _sort_groups(select: Node) -> None:
+    """In MariaDB, GROUP BY also sorts, which decides the rows that LIMIT keeps."""
+    if (group := select.args.get("group")) and select.args.get("limit") and not select.args.get("order"):
+        select.order_by(*(exp.Ordered(this=key.copy(), nulls_first=True) for key in group.expressions), copy=False)
 
 
 def _flatten_joins(select: Node) -> None:
@@ -110,36 +124,45 @@ def _convert(operands: list[Node], convert: Callable[[Node], Node]) -> list[Node
     return [operand.replace(convert(operand)) for operand in operands]
 
 
-def _ignores_case(operands: list[Node]) -> bool:
-    values = [each for each in operands if not isinstance(each, exp.Null)]
-    return bool(values) and all(is_text(each) and not has_type(each, _TYPE.NAME) for each in values)
-
-
 def _folded(node: Node) -> Node:
-    if isinstance(node, exp.Subquery) and isinstance(node.this, exp.Select):
-        _convert([node.selects[0].unalias()], _folded)
-        return node
     return build("upper(a)", "text", node)
 
 
 def _make_comparable(operands: list[Node]) -> None:
     operands = _convert(operands, rounded)
-    if _ignores_case(operands):
+    if ignores_case(operands):
         _convert(operands, _folded)
     elif any(has_type(each, _TYPE.DATE) for each in operands):
         _convert([each for each in operands if each.is_string], as_moment)
-    elif not all(map(is_boolean, operands)):
-        _convert(list(filter(is_boolean, operands)), as_number)
+    elif any(_reads_differently(constant, other) for other in operands[:2] for constant in operands):
+        raise UntranslatableError("it compares bits or bytes with a string")
+    else:
+        _widen(operands)
+
+
+def _reads_differently(constant: Node, other: Node) -> bool:
+    """MySQL takes the bytes of a string, while the target reads binary digits for bit and escapes for bytea."""
+    escapes = has_type(other, _TYPE.VARBINARY) and "\\" in constant.name
+    return bool(constant.is_string) and (escapes or has_type(other, _TYPE.BIT))
+
+
+def _widen(operands: list[Node]) -> list[Node]:
+    """Converts booleans to integers and floats to double precision, unless all operands have that one type."""
+    for narrow in (_TYPE.BOOLEAN, _TYPE.FLOAT):
+        if not all(has_type(each, narrow) for each in operands):
+            operands = [each.replace(as_number(each)) if has_type(each, narrow) else each for each in operands]
+    return operands
 
 
 def _comparison(node: Node) -> Node:
-    _make_comparable(list(node.iter_expressions()))
+    query = node.args.get("query")
+    _make_comparable([node.this, *output_columns(query)[0]] if query else list(node.iter_expressions()))
     return typed(enclosed(node) if isinstance(node.parent, exp.Predicate) else node, "boolean")
 
 
 def _like(node: Node) -> Node:
     operands = _convert([node.this, node.expression], as_text)
-    return typed(exp.ILike(**node.args) if _ignores_case(operands) else node, "boolean")
+    return typed(exp.ILike(**node.args) if ignores_case(operands) else node, "boolean")
 
 
 def _is(node: Node) -> Node:
@@ -160,14 +183,25 @@ def _unify(node: Node, results: list[Node]) -> Node:
     results = [each for each in results if each and not isinstance(each, exp.Null)]
     if any(map(is_text, results)):
         _convert(results, as_text)
-        return typed(node, "text")
-    if not all(map(is_boolean, results)):
-        results = _convert(results, lambda each: as_number(each) if is_boolean(each) else each)
+        return typed(node, EXACT_TEXT if any(map(is_exact, results)) else "text")
+    results = _widen(results)
     if any(map(is_float, results)):
         return typed(node, "double precision")
     if any(has_type(each, _TYPE.DECIMAL) for each in results):
         return typed(node, decimal(max(map(scale, results))))
+    results.sort(key=lambda each: has_type(each, _TYPE.DATE))  # A timestamp takes precedence over a date.
     node.type = results[0].type if results else None
+    return node
+
+
+def _set_operation(node: Node) -> Node:
+    """Records the common type of each column in the first branch, where outer queries look it up."""
+    if isinstance(node.parent, exp.SetOperation):
+        return node
+    for position, results in enumerate(output_columns(node)):
+        common = _unify(exp.Null(), results).type
+        first = node.selects[position]
+        first.type = first.unalias().type = common
     return node
 
 
@@ -192,7 +226,7 @@ def _nullif(node: Node) -> Node:
     return _if(exp.If(this=equal, true=exp.Null(), false=node.this))
 
 
-def _extreme(node: Node) -> Node:
+def _greatest_or_least(node: Node) -> Node:
     """In MySQL, greatest and least return NULL if any argument is NULL."""
     operands = list(node.iter_expressions())
     if any(map(is_text, operands)):
@@ -202,8 +236,8 @@ def _extreme(node: Node) -> Node:
     return _if(exp.If(this=typed(missing, "boolean"), true=exp.Null(), false=_unify(call, operands)))
 
 
-def _bound(node: Node) -> Node:
-    if _ignores_case([node.this]):
+def _min_or_max(node: Node) -> Node:
+    if ignores_case([node.this]):
         direction = "DESC" if node.key == "max" else "ASC"
         return build(f"(array_agg(a ORDER BY upper(a) {direction} NULLS LAST))[1]", "text", node.this)
     if is_boolean(node.this):
@@ -212,15 +246,15 @@ def _bound(node: Node) -> Node:
 
 
 def _ordered(node: Node) -> Node:
-    key, query = node.this, node.parent.parent
-    if isinstance(key, exp.Column) and not key.table and isinstance(query, exp.Query):
-        key = next((each.unalias() for each in query.selects if each.alias == key.name), key)
-    if has_type(key, _TYPE.BPCHAR):
+    key, query = sort_key(node), node.parent.parent
+    if key.is_int and isinstance(query, exp.GroupConcat):
+        raise UntranslatableError("group_concat sorts by a position")
+    if is_enum(key):
         raise UntranslatableError("it sorts by an enum or set")
     distinct = (
         isinstance(query, exp.SetOperation) or query.args.get("distinct") or isinstance(node.parent.this, exp.Distinct)
     )
-    if _ignores_case([key]) and not distinct:
+    if ignores_case([key]) and not distinct:
         node.set("this", _folded(key.copy()))
     return node
 
@@ -236,7 +270,7 @@ def _transparent(node: Node) -> Node:
         if stored == "boolean":
             return as_condition(node.this)
         return as_number(node.this) if is_boolean(node.this) else node.this
-    node.type = node.this.selects[0].type if isinstance(node.this, exp.Select) else node.this.type
+    node.type = node.this.selects[0].type if isinstance(node.this, exp.Select | exp.SetOperation) else node.this.type
     return node
 
 
@@ -253,11 +287,12 @@ def _column(node: Node) -> Node:
 
 _RULES: Final[dict[str, Callable[[Node], Node]]] = {
     **RULES,
-    **dict.fromkeys(_COMPARISONS, _comparison),
+    **dict.fromkeys(COMPARISONS, _comparison),
     **dict.fromkeys(_CONDITIONS, _conditions),
     **dict.fromkeys(["alias", "paren", "subquery", "window", "lag", "lead", "escape"], _transparent),
-    **dict.fromkeys(["greatest", "least"], _extreme),
-    **dict.fromkeys(["min", "max"], _bound),
+    **dict.fromkeys(["greatest", "least"], _greatest_or_least),
+    **dict.fromkeys(["min", "max"], _min_or_max),
+    **dict.fromkeys(["union", "intersect", "except"], _set_operation),
     "case": _case,
     "coalesce": lambda node: _unify(node, list(node.iter_expressions())),
     "column": _column,

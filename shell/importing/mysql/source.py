@@ -16,6 +16,7 @@ from sqlglot import exp
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.shell.importing.mysql.definitions import CASE_SENSITIVE
 from exdbsql.shell.importing.mysql.dump import Dump, SourceName, SourceView
 from exdbsql.shell.importing.mysql.keys import primary_key, translate_key
 from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
@@ -27,11 +28,11 @@ from exdbsql.shell.importing.translation.names import Namespace, qualified, quot
 from exdbsql.shell.importing.translation.views import View, translate_views
 
 _CHECK_OPTION: Final = re.compile(r"(?i)(\sWITH\s+(?:CASCADED\s+|LOCAL\s+)?CHECK\s+OPTION)$")
-_COLLATIONS: Final = Omission(
+_CASE_INSENSITIVE: Final = Omission(
     "case-insensitive collations",
-    "case, accents and trailing spaces now count, also in unique keys, and text sorts by code point; "
-    "imported views still ignore case when they compare or sort, but not when they group or remove duplicates",
+    "case, accents and trailing spaces now count, also in unique keys, and text sorts by code point",
 )
+_CASE_SENSITIVE: Final = Omission("case-sensitive collations", "trailing spaces count, and text sorts by code point")
 
 
 @contextmanager
@@ -61,13 +62,17 @@ def _reader(file: BufferedReader) -> Callable[[int], bytes]:
 class _Planner:
     def __init__(self, dump: Dump, options: Options) -> None:
         self._dump, self._options = dump, options
-        self._translator = MySQLTranslator()
+        self._collations = sorted({each for table in dump.tables.values() for each in table.collations().values()})
+        only_utf8 = all(each.startswith(("utf8", "ascii")) for each in self._collations if each)
+        self._translator = MySQLTranslator(only_utf8=only_utf8)
         self._namespace = partial(Namespace, keep_case=options.keep_case)
         self._names = {name[0]: self._namespace() for name in [*dump.tables, *dump.views, *dump.sequences]}
         schemas = self._namespace()
-        self._schemas = {name: schemas.add(name) for name in self._names if name and len(self._names) > 1}
+        self._schemas = {
+            name: schemas.add(name, f'database "{name}"') for name in self._names if name and len(self._names) > 1
+        }
         self._unused_types = {key.lower() for key in options.types}
-        self._omissions = list(dump.omissions)
+        self._omissions = dump.omissions + schemas.omissions
         self._next_values: dict[tuple[Name, str], int] = {}
         self._positions: dict[str, tuple[int, bool]] = {}
         self._targets = {name: self._target(name) for name in dump.tables}
@@ -185,14 +190,13 @@ class _Planner:
                 columns[difference].append(f'"{self._label(name)}.{column}"')
             for clause in table.source.unknown:
                 yield Omission(f'table "{self._label(name)}"', f"{shorten(clause, 60)} is left out")
-            if any(map(table.ignores_case, table.source.columns.values())):
-                yield _COLLATIONS
             if self._dump.lacks_zone and any(each.type == "timestamp" for each in table.source.columns.values()):
                 yield Omission("time zone", "the dump names none, so its timestamps are read as UTC")
             if not table.columns:
                 yield Omission("rows without CREATE TABLE", "any zero dates become NULL")
-        if self._translator.reuses_quotients:
-            yield Omission("division", "calculations use unrounded quotients, so their last digits can differ")
+        for collation in self._collations:
+            if not collation.endswith(("nopad_bin", "0900_bin", "binary")):
+                yield _CASE_SENSITIVE if collation.endswith(CASE_SENSITIVE) else _CASE_INSENSITIVE
         for difference, labels in columns.items():
             yield Omission(f"column{'s' * (len(labels) > 1)} {', '.join(labels)}", difference)
         for names in self._names.values():

@@ -9,10 +9,10 @@ from typing import Final
 from sqlglot import exp
 
 from exdbsql.shell.importing.mysql.clauses import Clauses
-from exdbsql.shell.importing.mysql.column_types import DATES, TEXTS, count_misfits, target_type, type_difference
+from exdbsql.shell.importing.mysql.column_types import DATES, count_misfits, target_type, type_difference
 from exdbsql.shell.importing.mysql.constants import NUMBER_TYPES, converter
-from exdbsql.shell.importing.mysql.definitions import SourceColumn, SourceTable
-from exdbsql.shell.importing.mysql.operands import ENUM_TEXT, EXACT_TEXT
+from exdbsql.shell.importing.mysql.definitions import CASE_SENSITIVE, SourceColumn, SourceTable
+from exdbsql.shell.importing.mysql.operands import ENUM_TEXT, EXACT_ENUM_TEXT, EXACT_TEXT
 from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
 from exdbsql.shell.importing.steps import Definition, Name
 from exdbsql.shell.importing.translation.expressions import Column, Relation, UntranslatableError
@@ -39,6 +39,7 @@ class TargetTable:
         """Chooses the names and types. `override` returns the user's type for a column."""
         names = Namespace(keep_case=keep_case, reserved=SYSTEM_COLUMNS)
         keys = [Clauses(key.body) for key in self.source.keys if key.kind in {"PRIMARY", "FOREIGN"}]
+        # A key is never boolean, so that both sides of a foreign key agree.
         key_columns = {part.value().lower() for key in keys for part in key.split()}
         for key, column in self.source.columns.items():
             chosen = override(column.name) or self._type(column, is_key=column.auto_increment or key in key_columns)
@@ -48,20 +49,16 @@ class TargetTable:
     @property
     def relation(self) -> Relation:
         """The table for expressions, with the types that mark how MySQL compares its text."""
-        columns = {}
+        columns, collations = {}, self.source.collations()
         for key, column in self.source.columns.items():
             name, type_name = self.columns[key]
+            exact = collations.get(key, "binary").endswith(CASE_SENSITIVE)
             if column.type in {"enum", "set"}:
-                type_name = ENUM_TEXT
-            elif type_name.startswith(("text", "varchar")) and not self.ignores_case(column):
-                type_name = EXACT_TEXT
+                type_name = EXACT_ENUM_TEXT if exact else ENUM_TEXT
+            elif type_name.startswith(("text", "varchar", "char")):
+                type_name = EXACT_TEXT if exact else "text"
             columns[column.name] = Column(name, type_name)
         return Relation(self.name, columns)
-
-    def ignores_case(self, column: SourceColumn) -> bool:
-        """Whether MySQL compares the column's text without regard to case."""
-        collation = (column.collation or self.source.collation).lower()
-        return column.type in TEXTS and not collation.endswith(("_bin", "_cs", "binary"))
 
     def create(self, constraints: list[str]) -> str:
         """Returns CREATE TABLE, and adds the parts that the target may refuse to `after`."""
@@ -73,14 +70,16 @@ class TargetTable:
 
     def update_trigger(self, names: Namespace) -> Iterator[Definition]:
         """Yields the trigger for ON UPDATE CURRENT_TIMESTAMP, which acts only if the row changes."""
-        stamps = [quote(self.columns[key].name) for key, column in self.source.columns.items() if column.on_update]
+        stamps = {
+            quote(self.columns[key].name): _clock(each) for key, each in self.source.columns.items() if each.on_update
+        }
         if not stamps:
             return
         stored = [quote(column.name) for key, column in self.columns.items() if key not in self.generated]
         new, old = (", ".join(f"{row}.{name}" for name in stored) for row in ("NEW", "OLD"))
         steps = "".join(
-            f"IF NEW.{name} IS NOT DISTINCT FROM OLD.{name} THEN NEW.{name} := statement_timestamp(); END IF; "
-            for name in stamps
+            f"IF NEW.{name} IS NOT DISTINCT FROM OLD.{name} THEN NEW.{name} := {clock}; END IF; "
+            for name, clock in stamps.items()
         )
         # Generated columns are not yet computed in NEW, so whole rows would always differ.
         changed = f"({new}) IS DISTINCT FROM ({old})" if self.generated else "NEW IS DISTINCT FROM OLD"
@@ -92,7 +91,9 @@ class TargetTable:
         yield Definition(subject, f"CREATE TRIGGER on_update {event} EXECUTE FUNCTION {function}()")
 
     def _type(self, column: SourceColumn, *, is_key: bool) -> str:
-        chosen = target_type(column, has_misfits=self._has_misfits(column), is_key=is_key)
+        # mysqldump leaves out the values of a generated column, so they may be other than 0 and 1.
+        unseen = bool(column.generated) and column.name.lower() not in self.source.misfits
+        chosen = target_type(column, has_misfits=self._has_misfits(column), keep_number=is_key or unseen)
         if difference := type_difference(column, chosen):
             self.differences.append((column.name, difference))
         return chosen
@@ -104,8 +105,10 @@ class TargetTable:
     def _column(self, key: str, column: SourceColumn) -> Iterator[str]:
         target = self.columns[key]
         yield f"{quote(target.name)} {target.type}"
+        differences = self.translator.collect_differences()
         try:
             yield from self._value_clause(key, column)
+            self.differences += [(column.name, each) for each in sorted(differences)]
         except UntranslatableError as error:
             what = "the expression (the column has only what the dump holds)" if column.generated else "the default"
             self.differences.append((column.name, f"{what} is left out: {error}"))
@@ -163,6 +166,11 @@ class TargetTable:
 
     def _subject(self, kind: str, column: SourceColumn) -> str:
         return f'{kind} "{self.source.name}.{column.name}"'
+
+
+def _clock(column: SourceColumn) -> str:
+    """A column without fractions would round the time up into the next second."""
+    return "statement_timestamp()" if column.arguments else "date_trunc('second', statement_timestamp())"
 
 
 def _constant_default(column: SourceColumn, target: Column) -> str | None:

@@ -16,8 +16,9 @@ _CODECS: Final = {
     "koi8r": "koi8-r",
     "koi8u": "koi8-u",
 }
-# The head of a dump saves settings in these variables, and its last lines restore them.
-_BRACKETS: Final = frozenset({"@old_sql_mode", "@old_character_set_client"})
+# A dump saves settings in these variables and restores them: around the whole dump, and around each definition.
+SAVED_FOR_DUMP: Final = frozenset({"@old_sql_mode", "@old_character_set_client"})
+SAVED_FOR_DEFINITION: Final = "@saved_cs_client"
 
 
 class Variables:
@@ -32,13 +33,14 @@ class Variables:
         for item in clauses.split():
             name = "character_set_client" if item.accept("NAMES", "CHARACTER SET") else _variable(item)
             item.accept("=", ": =")
-            if item.peek().startswith("@"):
-                source = _variable(item)
+            value = Clauses(item.group()) if item.accept("IFNULL") else item
+            if value.peek().startswith("@"):
+                source = _variable(value)
                 self.unrestored.discard(source)
                 self._values[name] = self._values.get(source, "")
             else:
-                self._values[name] = item.value()
-            self.unrestored |= _BRACKETS & {name}
+                self._values[name] = value.value()
+            self.unrestored |= {*SAVED_FOR_DUMP, SAVED_FOR_DEFINITION} & {name}
 
     def has_mode(self, mode: str) -> bool:
         """Whether a part of sql_mode contains `mode`."""

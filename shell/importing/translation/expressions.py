@@ -59,6 +59,12 @@ class Translator:
     # Receives each node after its children, with `node.type` set. Returns the node or its replacement.
     rewrite: Callable[[Node], Node]
     relations: dict[str, Relation] = field(default_factory=dict)  # by their names in the source
+    differences: set[str] = field(default_factory=set)  # how the answers can differ; `rewrite` adds the reasons
+
+    def collect_differences(self) -> set[str]:
+        """Returns a new set, which receives the differences of the following translations."""
+        self.differences = set()
+        return self.differences
 
     def parse(self, sql: str) -> Node:
         """Parses a statement or an expression."""

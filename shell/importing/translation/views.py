@@ -43,10 +43,13 @@ def translate_views(
 
 def _translate(view: View, translator: Translator, names: Namespace) -> Iterator[Definition | Omission]:
     subject = f'view "{view.source_name}"'
+    differences = translator.collect_differences()
     query = translator.query(view.query)
     labels = view.columns or [column.name for column in query.columns]
     targets = [names.add(label, f'column "{label}" of {subject}') for label in labels]
     columns = map(Column, targets, [column.type for column in query.columns])
     translator.relations[view.source_name] = Relation(view.name, dict(zip(labels, columns, strict=False)))
     yield Definition(subject, f"CREATE VIEW {qualified(view.name)} ({quote_all(targets)}) AS {query.sql}{view.suffix}")
+    if differences:
+        yield Omission(subject, "; ".join(sorted(differences)))
     yield from names.omissions

@@ -53,7 +53,8 @@ def contents(importer):
 def test_options_of_the_dump_do_not_change_the_rows(importer, run, flags):
     importer.load((HERE / "mariadb-dump.sql").read_bytes())
     expected = contents(importer)
-    importer.load(run("mariadb-dump", *flags.split(), "shop"), if_exists="replace")
+    omissions = importer.load(run("mariadb-dump", *flags.split(), "shop"), if_exists="replace")
+    assert ("completeness" in omissions) == ("--compact" in flags)
     assert contents(importer) == expected
 
 

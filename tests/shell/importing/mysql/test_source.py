@@ -13,6 +13,10 @@ HERE = Path(__file__).parent
 TABLE = "CREATE TABLE t (id int PRIMARY KEY, v text);\n"
 
 
+def complete(statements):
+    return f"SET @OLD_SQL_MODE=@@SQL_MODE; {statements} SET SQL_MODE=IFNULL(@OLD_SQL_MODE, '');"
+
+
 @pytest.fixture(params=["mariadb-dump.sql", "mysqldump.sql"])
 def dump(request):
     return (HERE / request.param).read_bytes()
@@ -38,7 +42,8 @@ def test_values_and_omissions(importer, dump):
     assert omissions.keys() - {'column "odd.doc"'} == {
         *('trigger "tidy"', 'event "nightly"', 'procedure "fill"', 'index "words" of "Customer"', 'view "sounds"'),
         *(f'column "{name}"' for name in ("Customer.size", "odd.nul", "odd.day", "odd.padded", "order.id")),
-        "case-insensitive collations",
+        *("case-insensitive collations", 'column "odd.born"'),
+        *(f'view "{name}"' for name in ("sales", "best", "texts", "first_name")),
     }
 
 
@@ -50,7 +55,7 @@ def test_definitions_take_effect(importer, dump):
     ]
     assert rows('INSERT INTO "order" DEFAULT VALUES RETURNING id, total, placed IS NULL') == [(4, -1.5, False)]
     assert rows("UPDATE customer SET bio = bio WHERE id = 2 RETURNING changed IS NULL") == [(True,)]
-    assert rows("UPDATE customer SET bio = 'x' WHERE id = 2 RETURNING changed IS NULL") == [(False,)]
+    assert rows("UPDATE customer SET bio = 'x' WHERE id = 2 RETURNING changed <= clock_timestamp()") == [(True,)]
     assert rows("SELECT col_description('customer'::regclass, 2)") == [("It's; a name",)]
     for refused in (
         "INSERT INTO customer (name) VALUES ('0123456789b')",
@@ -70,6 +75,67 @@ def test_a_truncated_dump_is_refused(importer, dump):
     for end in [*range(1000, len(dump) - 600, 997), dump.index(b"UNLOCK TABLES"), dump.index(b"adam")]:
         with pytest.raises(exdbsql.DataError, match=r"dump.sql, line \d+: the dump is incomplete"):
             importer.load(dump[:end])
+
+
+@pytest.mark.parametrize(
+    ("end", "missing"),
+    [
+        (b"/*!40101 SET character_set_client = @saved", "closing SET"),
+        (b"UNLOCK TABLES", "UNLOCK"),
+        (b"-- Final view structure", 'view "best"'),
+    ],
+)
+def test_a_truncated_dump_without_its_head_is_refused(importer, dump, end, missing):
+    with pytest.raises(exdbsql.DataError, match=f"the dump is incomplete: .*{missing}"):
+        importer.load(dump[dump.index(b"DROP TABLE") : dump.index(end)])
+
+
+def test_rows_after_the_end_marker_may_be_incomplete(importer):
+    assert "no end marker" in importer.load(complete(TABLE) + "INSERT INTO t VALUES (1, '');")["completeness"]
+
+
+@pytest.mark.parametrize(
+    ("query", "reason"),
+    [
+        ("SELECT count(*) FROM t GROUP BY {}", "where it groups"),
+        ("SELECT DISTINCT {} FROM t", "where it groups"),
+        ("SELECT count(DISTINCT {}) FROM t", "where it groups"),
+        ("SELECT count(*) OVER (PARTITION BY {}) FROM t", "where it groups"),
+        ("SELECT 'a' AS a UNION SELECT {} FROM t", "where it groups"),
+        ("SELECT {} AS a FROM t ORDER BY a", "compares or sorts"),
+        ("SELECT {} = 'e' FROM t", "compares or sorts"),
+    ],
+)
+def test_views_that_depend_on_a_case_insensitive_collation_are_listed(importer, query, reason):
+    views = "".join(f"CREATE VIEW {name} AS {query.format(name)};" for name in ("loose", "exact"))
+    omissions = importer.load(f"CREATE TABLE t (loose text, exact text COLLATE utf8mb4_bin); {views}")
+    assert reason in omissions['view "loose"']
+    assert 'view "exact"' not in omissions
+    assert importer.rows("SELECT * FROM loose") == importer.rows("SELECT * FROM exact")
+
+
+@pytest.mark.parametrize(
+    ("expression", "reason"),
+    [
+        ("length(s)", "as UTF-8"),
+        ("n / 3 * 3", "unrounded quotients"),
+        ("b = '0011'", "bits or bytes"),
+        ("s = _binary'a'", "binary strings"),
+        ("group_concat(n ORDER BY 1)", "by a position"),
+    ],
+)
+def test_views_that_could_give_other_answers_are_listed(importer, expression, reason):
+    dump = f"CREATE TABLE t (s text, n int, b bit(4)) CHARSET latin1; CREATE VIEW v AS SELECT {expression} FROM t;"
+    assert reason in importer.load(dump)['view "v"']
+
+
+def test_numbers_keep_their_values(importer):
+    omissions = importer.load("""
+        CREATE TABLE t (f float(10,2), n int, g tinyint(1) AS (n + 1), h int AS (n / 3 * 3));
+        INSERT INTO t (f, n) VALUES (1234567.88, 1);
+    """)
+    assert importer.rows("SELECT f, g FROM t") == [(1234567.88, 2)]
+    assert omissions.keys() == {'column "t.f"', 'column "t.h"', "completeness"}
 
 
 def test_rows_and_comments_span_blocks(importer, monkeypatch):
@@ -95,7 +161,7 @@ def test_keys_follow_the_rows_as_in_phpmyadmin(importer):
         ALTER TABLE `t` ADD CONSTRAINT `f` FOREIGN KEY (`up`) REFERENCES `t` (`id`);
         COMMIT;
     """)
-    assert not omissions
+    assert list(omissions) == ["completeness"]
     assert importer.rows("SELECT * FROM v") == [(49, datetime(2024, 1, 1, tzinfo=UTC))]
     assert importer.rows("INSERT INTO t (up) VALUES (49) RETURNING id") == [(70,)]
 
@@ -117,7 +183,7 @@ def test_encodings(importer, head, codec, option):
 def test_names_that_collide_or_are_too_long_are_changed(importer):
     omissions = importer.load(f"CREATE TABLE T (a int); CREATE TABLE t (xmin int, `{'é' * 40}` int);")
     assert importer.rows(f"SELECT xmin_2, {'é' * 31} FROM t_2") == []
-    assert len(omissions) == 3
+    assert len(omissions.keys() - {"completeness"}) == 3
 
 
 def test_case_and_types_can_be_chosen(importer):
@@ -129,7 +195,9 @@ def test_case_and_types_can_be_chosen(importer):
 
 
 def test_client_commands_and_unknown_clauses_are_listed(importer):
-    assert importer.load("source other.sql;\nCREATE TABLE t (a int) /*!50100 PARTITION BY HASH (a) */;") == {
+    dump = "source other.sql;\nCREATE TABLE t (a int) /*!50100 PARTITION BY HASH (a) */;\nDROP INDEX i ON t;"
+    assert importer.load(complete(dump)) == {
+        "line 3": "not run: DROP INDEX i ON t",
         "line 1": "not run: source other.sql",
         'table "t"': "PARTITION BY HASH (a) is left out",
     }
@@ -147,6 +215,7 @@ def test_client_commands_and_unknown_clauses_are_listed(importer):
         (b"INSERT INTO t (w) VALUES (1);", 'no column "w"'),
         (b"INSERT INTO u VALUES (1);", "does not define that table"),
         (b"DELETE FROM t;", "line 2: DELETE cannot be imported"),
+        (b"START TRANSACTION; INSERT INTO t VALUES (1,'a');", "incomplete: its last COMMIT"),
         (b"DROP TABLE t;", "the dump has no tables"),
         (b"SET NAMES sjis; INSERT INTO t VALUES (1,'');", '"sjis" is not supported'),
     ],

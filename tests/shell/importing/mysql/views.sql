@@ -17,3 +17,13 @@ CREATE VIEW totals AS SELECT avg(d), sum(b), max(b), min(s), max(s), min(x), gro
 CREATE VIEW joins AS SELECT a.id, c.i FROM t a JOIN t b LEFT JOIN t c ON c.id = -b.i WHERE a.b;
 CREATE VIEW nested AS WITH w AS (SELECT d * d AS z FROM t ORDER BY i LIMIT 2) SELECT z / 7 FROM w;
 CREATE VIEW counting AS WITH RECURSIVE w (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM w WHERE n < 4) SELECT n FROM w;
+CREATE TABLE u (f float, e enum('z', 'A') COLLATE utf8mb4_bin, at datetime) CHARSET utf8mb4;
+INSERT INTO u VALUES (1.1, 'A', '2024-01-01 10:00');
+CREATE VIEW mixed AS SELECT f IN (1.1, 2), coalesce(f, 0), e = 'a', coalesce(day, at) + INTERVAL 1 DAY,
+  9223372036854775808 + i, date_format(day, '%y%Y'), cast(x AS char) = 'ABC',
+  CASE WHEN id THEN lower(x) END = 'ABC', CASE x WHEN 'abc' THEN 'q' END = 'Q' FROM t, u;
+CREATE VIEW members AS SELECT s IN (SELECT s FROM t UNION ALL SELECT 'q'), i IN (SELECT b FROM t),
+  d IN (SELECT i / 3 FROM t) FROM t;
+CREATE VIEW unions AS SELECT n / 3, s = 'ABC' FROM (SELECT 1 AS n, s FROM t UNION ALL SELECT d, x FROM t) w;
+CREATE VIEW branches AS SELECT i FROM t UNION ALL SELECT d FROM t UNION ALL SELECT s FROM t;
+CREATE VIEW first_groups AS SELECT i, count(*) FROM t GROUP BY i LIMIT 2;

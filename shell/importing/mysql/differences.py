@@ -1,0 +1,46 @@
+"""Finds the constructs that are translated, but whose answers can differ for some values.
+
+The target has none of MySQL's collations. Comparisons and sort keys imitate a case-insensitive collation with upper().
+Grouping does not, because MySQL does not define which spelling stands for a group.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from sqlglot import exp
+
+from exdbsql.shell.importing.mysql.functions import has_quotient
+from exdbsql.shell.importing.mysql.operands import ignores_case, is_enum, output_columns, sort_key
+from exdbsql.shell.importing.translation.expressions import Node
+
+COMPARISONS: Final = ("eq", "neq", "gt", "gte", "lt", "lte", "nullsafeeq", "between", "in")
+
+
+def find_differences(node: Node, *, only_utf8: bool) -> Iterator[str]:
+    """Yields the reasons for a node whose children are translated. `only_utf8` describes the columns of the dump."""
+    if any(ignores_case(key) and not all(map(is_enum, key)) for key in _unfolded_keys(node)):
+        yield "case, accents and trailing spaces now count where it groups, deduplicates or merges text"
+    if ignores_case(_compared(node)):
+        yield "accents and trailing spaces now count where it compares or sorts text"
+    if node.key in {"add", "sub", "mul", "div", "sum", "avg"} and has_quotient(node):
+        yield "it calculates with unrounded quotients, so the last digits can differ"
+    if node.key == "anonymous" and node.name.lower() in {"length", "octet_length", "md5"} and not only_utf8:
+        yield "length and md5 now read all text as UTF-8"
+
+
+def _unfolded_keys(node: Node) -> list[list[Node]]:
+    """Returns the expressions of each key that the target compares by code point."""
+    if isinstance(node, exp.Query) and node.args.get("distinct"):
+        return output_columns(node)
+    if isinstance(node, exp.SetOperation) and (node.key != "union" or node.args.get("order")):
+        return output_columns(node)
+    keys = node.expressions if node.key in {"group", "distinct"} else node.args.get("partition_by") or ()
+    return [[key] for key in keys]
+
+
+def _compared(node: Node) -> list[Node]:
+    if node.key in {*COMPARISONS, "like", "nullif", "min", "max"}:
+        return list(node.iter_expressions())
+    if node.key == "case" and node.this:
+        return [node.this]
+    return [sort_key(node)] if node.key == "ordered" else []
