@@ -1,7 +1,10 @@
 """Shows what the database stores for the plan of a data file."""
 
+import tracemalloc
 from contextlib import closing
 from typing import NamedTuple
+
+import pytest
 
 import exdbsql
 from exdbsql.shell.importing.files.source import open_source
@@ -34,3 +37,13 @@ def imported(path, existing=None, **options):
         assert len(rows) == table.row_count == sum(chunk.rows for chunk in chunks)
         notes = "\n".join(f"{note.subject}: {note.reason}" for note in plan.omissions)
         return Imported(list(table.columns), types, rows, notes)
+
+
+def peak_bytes_until_error(path, message):
+    tracemalloc.start()
+    try:
+        with pytest.raises(exdbsql.DataError, match=message):
+            imported(path)
+        return tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()

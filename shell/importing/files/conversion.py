@@ -32,6 +32,8 @@ _FAMILIES: Final = {
 _DATE: Final = re.compile(r" *(\d\d?)[-/.] ?(\d\d?)[-/.] ?(\d\d?|\d{4})\b", re.ASCII)
 _ZERO_FRACTION: Final = re.compile(r"(?<=\d)\.0+$", re.MULTILINE)
 _TRUTH: Final = dict.fromkeys(spellings.TRUE_WORDS, "t") | dict.fromkeys(spellings.FALSE_WORDS, "f")
+_AMBIGUOUS_POINT: Final = re.compile(r" *[-+]?0*[1-9]\d{0,2}\.\d{3} *")
+_AMBIGUOUS_MARK: Final = "can have a thousands separator or a decimal mark"
 _ORDER_HINT: Final = "Set --date-order to dmy, mdy or ymd."
 _MARK_HINT: Final = "Name the decimal mark with --decimal . or --decimal ,"
 _FIRST_SHORT_YEAR: Final = 1970  # as in PostgreSQL
@@ -114,6 +116,8 @@ class Columns:
         if family == _DATES:
             yield partial(_dates, convention)
             return
+        if convention is None and (not self._prefers_point or "," in self._shown[family]):
+            yield _refuse_ambiguous_points
         if not any(spelling.convention == convention for spelling in fits):
             yield partial(_doubtful_numbers, convention)
         elif convention == "," or spellings.DECIMAL not in fits:
@@ -141,7 +145,7 @@ class Columns:
         place = self._place(at, first.row)
         if family == _DATES:
             return bad_file(place, f'dates such as "{first.text}" are ambiguous', _ORDER_HINT)
-        return bad_file(place, f'"{first.text}" can have a thousands separator or a decimal mark', _MARK_HINT)
+        return bad_file(place, f'"{first.text}" {_AMBIGUOUS_MARK}', _MARK_HINT)
 
     def _place(self, at: int, row: int) -> str:
         name = self._names[at]
@@ -166,6 +170,7 @@ def _conventions(profile: Profile, family: tuple[str, ...]) -> set[str]:
 
 
 def _shown_conventions(profiles: Sequence[Profile], family: tuple[str, ...]) -> set[str]:
+    """The conventions that are the only fit for some column."""
     each = (_conventions(profile, family) for profile in profiles if profile.sql_type in family)
     return {min(found) for found in each if len(found) == 1}
 
@@ -190,7 +195,14 @@ def _numbers(mark: str | None, fields: list[str]) -> list[str]:
     return text.replace(",", ".").split("\n")
 
 
+def _refuse_ambiguous_points(fields: list[str]) -> list[str]:
+    if field := next(filter(_AMBIGUOUS_POINT.fullmatch, fields), None):
+        raise _BadField(field, _AMBIGUOUS_MARK, _MARK_HINT)
+    return fields
+
+
 def _doubtful_numbers(mark: str | None, fields: list[str]) -> list[str]:
+    """Converts a column in which the first pass found fields that do not fit `mark`."""
     return [_doubtful_number(mark, field) for field in fields]
 
 

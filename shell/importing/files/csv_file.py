@@ -9,7 +9,7 @@ from exdbsql.shell.importing.files.csv_layout import find_layout
 from exdbsql.shell.importing.files.csv_records import Block, RecordReader
 from exdbsql.shell.importing.files.fields import join_columns, join_records, split_records
 from exdbsql.shell.importing.files.inference import Profile
-from exdbsql.shell.importing.files.spellings import IN_CSV
+from exdbsql.shell.importing.files.spellings import SPELLINGS
 from exdbsql.shell.importing.files.text_file import TextFile, bad_file
 from exdbsql.shell.importing.steps import Chunk, Omission, Options
 
@@ -21,7 +21,7 @@ class CsvFile:
         self._file = file
         self._layout = layout = find_layout(file, options)
         self._records = RecordReader(file, layout.delimiter, options.null or "")
-        self._blank = "" if options.null else NULL
+        self._blank = "" if options.null else NULL  # an unquoted empty field
         self._width = len(layout.names)
         self._min_width = max((at for at, name in enumerate(layout.names, 1) if name), default=self._width)
         self.row_count = self._rows_read = 0
@@ -50,7 +50,7 @@ class CsvFile:
         return str(self._file.path)
 
     def _examine(self) -> list[Profile]:
-        profiles = [Profile(IN_CSV) for _ in range(self._width)]
+        profiles = [Profile(SPELLINGS) for _ in range(self._width)]
         for _, _, records in self._batches():
             for profile, fields in zip(profiles, split_records(records, self._width), strict=True):
                 profile.add(fields, self._rows_read)
@@ -84,10 +84,14 @@ class CsvFile:
             indexes: Sequence[int] = range(skipped, len(block.records))
             skipped = max(0, skipped - len(block.records))
             if set(map(str.count, records, repeat("\t"))) != {self._width - 1}:
-                indexes = [at for at in indexes if self._width == 1 or block.records[at].strip() not in ("", NULL)]
+                indexes = [at for at in indexes if not self._is_blank_line(block.records[at])]
                 records = [self._fitted(block, at) for at in indexes]
             if records:
                 yield block, indexes, records
+
+    def _is_blank_line(self, record: str) -> bool:
+        """In a file with one column, a blank line is a row."""
+        return self._width > 1 and record.strip(" ") in ("", self._blank)
 
     def _fitted(self, block: Block, index: int) -> str:
         """A record may differ from the header only in blank fields after the last name."""

@@ -11,7 +11,7 @@ from exdbsql.shell.importing.copy_text import NULL
 from exdbsql.shell.importing.files.csv_records import QUOTED, RecordReader
 from exdbsql.shell.importing.files.inference import MISSING, Profile
 from exdbsql.shell.importing.files.reader import EmptyFile
-from exdbsql.shell.importing.files.spellings import IN_CSV
+from exdbsql.shell.importing.files.spellings import SPELLINGS
 from exdbsql.shell.importing.files.text_file import TextFile, bad_file
 from exdbsql.shell.importing.steps import Options
 
@@ -48,6 +48,8 @@ def find_layout(file: TextFile, options: Options) -> Layout:
     notes = [f'skipped the title row "{" ".join(filter(None, row))}"' for row in cells[:titles]]
     first = cells[titles]
     if options.header or (options.header is None and _is_header(first, cells[titles + 1 :])):
+        if options.header is None and (value := _value_in_header(first)):
+            notes.append(f'the first row is read as column names despite "{value}"; see --header and --no-header')
         return Layout(delimiter, list(map(unescaped, first)), numbers[titles] + 1, notes)
     if options.header is None:
         notes.append("the first row is read as data; if it has the column names, set --header")
@@ -67,6 +69,7 @@ def _find_delimiter(file: TextFile, start: str) -> str:
 
 
 def _score(file: TextFile, start: str, delimiter: str) -> float:
+    """Rates a separator from 0 to 1. If the first line lacks it, that line can be a title."""
     lines = list(filter(None, RecordReader(file, delimiter).outline(start).split("\n")))[:_SAMPLE_ROWS]
     misquoted = re.compile(f"{QUOTED}[^{delimiter}]")
     counts = [0 if misquoted.search(line) else line.count(delimiter) for line in lines]
@@ -111,7 +114,7 @@ def _is_header(first: list[str], body: Sequence[list[str]]) -> bool:
     """The first row is data if it has typed values, unless they are years or it has a word above a typed column."""
     columns = {cell: [row[at] for row in body if at < len(row)] for at, cell in enumerate(first)}
     typed = [cell for cell in columns if _type_of([cell]) != "text"]
-    if not typed or first == ["", *map(str, range(len(first) - 1))]:  # pandas numbers unnamed columns
+    if not typed or _is_numbered(first):
         return True
     if len(typed) > 1 and all(_YEAR.fullmatch(cell) and not all(map(_YEAR.fullmatch, columns[cell])) for cell in typed):
         return True
@@ -119,7 +122,18 @@ def _is_header(first: list[str], body: Sequence[list[str]]) -> bool:
     return any(_type_of(columns[cell]) != "text" for cell in words)
 
 
+def _is_numbered(header: list[str]) -> bool:
+    """pandas numbers unnamed columns."""
+    return header == ["", *map(str, range(len(header) - 1))]
+
+
+def _value_in_header(header: list[str]) -> str | None:
+    """The first cell that suggests a row of data. Years are common as names."""
+    values = (cell for cell in header if _type_of([cell]) != "text" and not _YEAR.fullmatch(cell))
+    return None if _is_numbered(header) else next(values, None)
+
+
 def _type_of(fields: Sequence[str]) -> str:
-    profile = Profile(IN_CSV)
+    profile = Profile(SPELLINGS)
     profile.add(fields, 0)
     return profile.sql_type

@@ -5,7 +5,8 @@ a field is global. As in spreadsheets, a quote is special only at the start of a
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import islice
 from typing import Final, NamedTuple
 
 from exdbsql.commands.copy.text_format import unescaped
@@ -15,7 +16,8 @@ from exdbsql.shell.importing.files.text_file import TextFile, bad_file, count_li
 # Stands for a quoted field while the text around it is rewritten. Valid input has no NUL.
 QUOTED: Final = "\0"
 _INSIDE_QUOTES: Final = '[^"]*+(?>""[^"]*+)*+'
-_STAYS_OPEN: Final = re.compile(_INSIDE_QUOTES)
+_CLOSING: Final = re.compile(_INSIDE_QUOTES + '"')
+_MISPLACED_QUOTE: Final = "the quote is not closed at the end of the field"
 _QUOTE_HINT: Final = 'Within a quoted field, write a quote as "". If the separator is wrong, set --delimiter.'
 
 
@@ -49,10 +51,12 @@ class RecordReader:
     def blocks(self) -> Iterator[Block]:
         """Yields all records, blank ones too. Raises DataError for bad quotes and bytes."""
         line, rest = 1, ""
-        texts = self._file.blocks()
-        for text in texts:
+        # A second reader looks for the end of a quoted field, so that a stray quote does not fill the memory.
+        texts, ahead = enumerate(self._file.blocks()), enumerate(self._file.blocks())
+        for number, text in texts:
             if rest:
-                text = self._close_quote(rest, text, texts, line)
+                last = self._find_closing_block(rest, (block for block in ahead if block[0] >= number), line)
+                text = "".join([rest, text, *(more for _, more in islice(texts, last - number))])
             if (at := find_invalid(text)) is not None:
                 raise self._file.invalid(self._place(text[:at], line), text[at])
             parts = self._quoted_field.split(text) if '"' in text else [text]
@@ -66,17 +70,19 @@ class RecordReader:
                 yield Block(self._rewrite(parts).split("\n")[:-1], line)
                 line += count_lines(text)
         if rest:
-            self._close_quote(rest, "", texts, line)
+            self._find_closing_block(rest, (), line)
 
-    def _close_quote(self, start: str, text: str, texts: Iterator[str], line: int) -> str:
-        """Extends `start`, which ends within quotes, by `text` and further blocks until the field ends."""
-        pieces = [start, text]
-        while _STAYS_OPEN.fullmatch(pieces[-1]):
-            pieces.append(next(texts, ""))
-            if not pieces[-1]:
-                *_, field = self._quoted_field.finditer(start)
-                raise bad_file(self._place(start[: field.start()], line), "the quote is never closed", _QUOTE_HINT)
-        return "".join(pieces)
+    def _find_closing_block(self, start: str, following: Iterable[tuple[int, str]], line: int) -> int:
+        """The number of the block that closes the quote in which `start` ends. Raises DataError if none does."""
+        problem = "the quote is never closed"
+        for number, text in following:
+            if closing := _CLOSING.match(text):
+                if text.startswith((self._delimiter, "\r", "\n"), closing.end()):
+                    return number
+                problem = _MISPLACED_QUOTE
+                break
+        *_, field = self._quoted_field.finditer(start)
+        raise bad_file(self._place(start[: field.start()], line), problem, _QUOTE_HINT)
 
     def _last_record_start(self, text: str) -> int:
         masked = self._quoted_field.sub(lambda field: QUOTED * len(field[0]), text)
@@ -85,8 +91,7 @@ class RecordReader:
     def _check_quotes(self, text: str, parts: list[str], line: int) -> None:
         if len(parts) > 1 and (found := self._text_after_quote.search(QUOTED.join(parts[::2]))):
             field = list(self._quoted_field.finditer(text))[found.string.count(QUOTED, 0, found.start())]
-            problem = "the quote is not closed at the end of the field"
-            raise bad_file(self._place(text[: field.start()], line), problem, _QUOTE_HINT)
+            raise bad_file(self._place(text[: field.start()], line), _MISPLACED_QUOTE, _QUOTE_HINT)
 
     def _place(self, before: str, line: int) -> str:
         column = self.outline(before).rpartition("\n")[2].count(self._delimiter) + 1

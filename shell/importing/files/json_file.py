@@ -11,9 +11,9 @@ from exdbsql.shell.importing.copy_text import NULL, escape
 from exdbsql.shell.importing.files.conversion import Columns, Convert, is_integer, without_zero_fraction
 from exdbsql.shell.importing.files.fields import array_element, join_columns, to_fields
 from exdbsql.shell.importing.files.inference import Profile
-from exdbsql.shell.importing.files.json_records import Record, read_batches
+from exdbsql.shell.importing.files.json_records import Record, check_unique_keys, read_batches
 from exdbsql.shell.importing.files.reader import EmptyFile
-from exdbsql.shell.importing.files.spellings import IN_CSV, INTEGER
+from exdbsql.shell.importing.files.spellings import INTEGER, SPELLINGS
 from exdbsql.shell.importing.files.text_file import TextFile, bad_file
 from exdbsql.shell.importing.steps import Chunk, Omission, Options
 
@@ -29,16 +29,17 @@ class _Key:
     """The evidence about one key. Its methods take JSON values that each follow a line feed."""
 
     def __init__(self, null: str | None) -> None:
-        self._null = null
-        self.strings = Profile(IN_CSV)
+        self._null = None if null is None else re.compile(f'\n"{"".join(map(_character_pattern, null))}"')
+        self.strings = Profile(SPELLINGS)
         self.first_rows: dict[str, int] = {}  # by kind
         self._is_integer = True
 
     def values(self, records: Sequence[Record], name: str) -> str:
         text = "\n" + b"\n".join(map(dict.get, records, repeat(name), repeat(_JSON_NULL))).decode()
-        return text if self._null is None else text.replace("\n" + msgspec.json.encode(self._null).decode(), "\nnull")
+        return text if self._null is None else self._null.sub("\nnull", text)
 
     def add(self, values: str, rows_before: int) -> None:
+        # The search finds a value that is neither null nor of a known kind.
         while new := re.search(f"\n[^n{re.escape(''.join(map(_KINDS.__getitem__, self.first_rows)))}]", values):
             kind = next(kind for kind, starts in _KINDS.items() if new[0][1] in starts)
             self.first_rows[kind] = rows_before + values.count("\n", 0, new.end())
@@ -54,6 +55,7 @@ class _Key:
     @property
     def sql_type(self) -> str:
         if self.has_only_strings:
+            # JSON has its own numbers, booleans and null, so a string that resembles one stays text.
             spelled = self.strings.sql_type
             return "text" if self.strings.has_empty_strings or spelled in ("bigint", *_KINDS) else spelled
         kind, *others = self.first_rows
@@ -101,7 +103,7 @@ class JsonFile:
         return self._chunks(types, converters)
 
     def locate(self, row: int) -> str:
-        for _, lines in read_batches(self._file):
+        for _, _, lines in read_batches(self._file):
             if row <= len(lines):
                 return f"{self._file.path}, line {lines[row - 1]}"
             row -= len(lines)
@@ -123,13 +125,22 @@ class JsonFile:
 
     def _chunks(self, types: Sequence[str], converters: Sequence[tuple[int, Convert]]) -> Iterator[Chunk]:
         done = 0
-        for records, _ in read_batches(self._file):
+        for batch in read_batches(self._file):
             self._file.check_unchanged()
+            check_unique_keys(self._file, batch)  # in this pass, because it overlaps with the server's work
             pairs = zip(self._keys.items(), types, strict=True)
-            columns = [key.fields(key.values(records, name), sql_type) for (name, key), sql_type in pairs]
+            columns = [key.fields(key.values(batch.records, name), sql_type) for (name, key), sql_type in pairs]
             self._columns.convert(converters, columns, done)
             yield join_columns(columns)
-            done += len(records)
+            done += len(batch.records)
+
+
+def _character_pattern(character: str) -> str:
+    """Matches a character in a JSON string. Python escapes all but ASCII, and PHP also escapes a slash."""
+    plain = r"\\?/" if character == "/" else re.escape(msgspec.json.encode(character).decode()[1:-1])
+    units = character.encode("utf-16-be").hex(" ", 2).split()
+    escaped = "".join(rf"\\u(?i:{unit})" for unit in units)
+    return f"(?:{plain}|{escaped})"
 
 
 def _is_json(sql_type: str) -> bool:

@@ -4,6 +4,7 @@ Values stay JSON text, so numbers keep their digits and nested values are never 
 """
 
 import re
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from json import JSONDecodeError, JSONDecoder
 from typing import Final, NamedTuple
@@ -15,7 +16,10 @@ from exdbsql.shell.importing.files.text_file import BLOCK_SIZE, TextFile, bad_fi
 Record = dict[str, msgspec.Raw]
 
 _decode_record: Final = msgspec.json.Decoder(Record).decode
-_skip_value: Final = JSONDecoder(parse_int=str, parse_float=str).raw_decode
+# This decoder is slower, but it finds the end of a value and keeps repeated keys.
+_PAIRS: Final = JSONDecoder(parse_int=str, parse_float=str, object_pairs_hook=list)
+_ESCAPED_COMMA: Final = re.compile(r"\\u002[cC]")
+_OPEN_STRING: Final = re.compile(r'"(?:[^"\\]++|\\.?)*+')
 _TOKEN: Final = re.compile(r"\S")
 _WHOLE_LINE: Final = re.compile(r"\s*\{[^\r\n]*\}[ \t]*\n\s*\{")
 # An error this near the end of the buffer can be a token that the next block completes, such as a surrogate pair.
@@ -23,9 +27,10 @@ _LONGEST_TOKEN: Final = 16
 
 
 class Batch(NamedTuple):
-    """Objects, and the line on which each starts."""
+    """Objects, with the text of each and the line on which it starts."""
 
     records: list[Record]
+    texts: list[str]
     lines: Sequence[int]
 
 
@@ -36,10 +41,24 @@ def read_batches(file: TextFile) -> Iterator[Batch]:
         try:
             records = list(map(_decode_record, texts))
         except (msgspec.DecodeError, UnicodeError, RecursionError):
-            filled = [(text, line) for text, line in zip(texts, lines, strict=True) if text.strip()]
-            records, lines = [_record(file, *pair) for pair in filled], [line for _, line in filled]
+            filled = {at: text for at, text in enumerate(texts) if text.strip()}
+            records = [_record(file, text, lines[at]) for at, text in filled.items()]
+            texts, lines = list(filled.values()), [lines[at] for at in filled]
         if records:
-            yield Batch(records, lines)
+            yield Batch(records, texts, lines)
+
+
+def check_unique_keys(file: TextFile, batch: Batch) -> None:
+    """Raises DataError if a row repeats a key, because its record has only the last value."""
+    # Each lost member takes a comma with it. Encoding adds a comma only where a key had an escaped one.
+    source = ",".join(batch.texts)
+    if source.count(",") == msgspec.json.encode(batch.records).count(b",") and not _ESCAPED_COMMA.search(source):
+        return
+    for text, line in zip(batch.texts, batch.lines, strict=True):
+        for name, count in Counter(name for name, _ in _PAIRS.decode(text)).items():
+            if count > 1:
+                place = f'{file.path}, line {line}, column "{name}"'
+                raise bad_file(place, f"the object has this key {count} times", "Give each value its own key.")
 
 
 def _record(file: TextFile, text: str, line: int) -> Record:
@@ -94,11 +113,11 @@ class _Document:
         self._peek()
         while True:
             try:
-                return self._line, self._take(_skip_value(self._text, self._at)[1])
+                return self._line, self._take(_PAIRS.raw_decode(self._text, self._at)[1])
             except RecursionError:
                 raise bad_file(f"{self._path}, line {self._line}", "the value is nested too deeply") from None
             except JSONDecodeError as error:
-                is_cut = error.pos + _LONGEST_TOKEN > len(self._text) or self._text[error.pos] == '"'
+                is_cut = error.pos + _LONGEST_TOKEN > len(self._text) or _OPEN_STRING.fullmatch(self._text, error.pos)
                 if not (is_cut and self._extend()):
                     self._take(error.pos)
                     raise bad_file(f"{self._path}, line {self._line}", f"invalid JSON: {error.msg}") from None

@@ -12,7 +12,7 @@ from exdbsql.shell.importing.files.arrow_values import has_nanoseconds, sql_type
 from exdbsql.shell.importing.files.fields import join_columns, to_fields
 from exdbsql.shell.importing.files.inference import Profile
 from exdbsql.shell.importing.files.reader import EmptyFile
-from exdbsql.shell.importing.files.spellings import IN_CSV, LOCAL_BOOLEAN
+from exdbsql.shell.importing.files.spellings import LOCAL_BOOLEAN, SPELLINGS
 from exdbsql.shell.importing.files.text_file import bad_file, open_bytes
 from exdbsql.shell.importing.steps import Chunk, Omission
 
@@ -83,7 +83,7 @@ class ParquetFiles:
         return {unquote(name): NULL if text == _NULL_PARTITION else escape(unquote(text)) for name, text in pairs}
 
     def _partition_types(self) -> dict[str, str]:
-        standard = [spelling for spelling in IN_CSV if spelling.convention is None and spelling is not LOCAL_BOOLEAN]
+        standard = [spelling for spelling in SPELLINGS if spelling.convention is None and spelling is not LOCAL_BOOLEAN]
         profiles: dict[str, Profile] = {}
         for part in self._counts:
             for name, field in self._partition(part).items():

@@ -1,16 +1,26 @@
 """Plans the import of a data file, or of a folder with one table for each file."""
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
+from typing import Final
 
 from exdbsql.shell.importing.files.csv_file import CsvFile
 from exdbsql.shell.importing.files.discovery import Input, find_inputs
 from exdbsql.shell.importing.files.json_file import JsonFile
 from exdbsql.shell.importing.files.reader import EmptyFile, Reader
 from exdbsql.shell.importing.files.text_file import TextFile, bad_file
-from exdbsql.shell.importing.steps import Name, Omission, Options, Plan, Table
+from exdbsql.shell.importing.steps import Chunk, Name, Omission, Options, Plan, Table
 from exdbsql.shell.importing.translation.names import SYSTEM_COLUMNS, Namespace, qualified, quote
+
+# Patterns for the type in the file and the type in the table, and the part that COPY discards without an error.
+_LOSSES: Final = (
+    (r"timestamp(tz)?", r"date", "time of day"),
+    (r"timestamp(tz)?", r"time\b.*", "date"),
+    (r"timestamptz", r"time.* without time zone", "UTC offset"),
+)
 
 
 @contextmanager
@@ -46,7 +56,8 @@ class _Planner:
         if self._unused_types:
             hint = f"The columns are {', '.join(tables[0].columns)}." if len(tables) == 1 else None
             raise bad_file(path, f'--type names the column "{min(self._unused_types)}", which does not exist', hint)
-        return Plan(tables=tables, omissions=[*self._names.omissions, *self._notes])
+        self._notes[:0] = self._names.omissions
+        return Plan(tables=tables, omissions=self._notes)
 
     def _table(self, entry: Input, reader: Reader) -> Table:
         name, columns = self._table_name(entry), self._column_names(entry, reader)
@@ -56,10 +67,24 @@ class _Planner:
         ]
         if not self._options.append:
             reader.read(types)  # reports an ambiguous column before any table is loaded
-        self._notes += reader.notes(types)
+            self._notes += reader.notes(types)
         lines = ",\n".join(f"    {quote(column)} {sql_type}" for column, sql_type in zip(columns, types, strict=True))
         create = f"CREATE TABLE {qualified(name)} (\n{lines}\n)"
-        return Table(name, create, columns, reader.read, reader.locate, reader.row_count)
+        read = partial(self._read_for_existing, entry, reader, types) if self._options.append else reader.read
+        return Table(name, create, columns, read, reader.locate, reader.row_count)
+
+    def _read_for_existing(
+        self, entry: Input, reader: Reader, planned: Sequence[str], types: Sequence[str]
+    ) -> Iterator[Chunk]:
+        """Also adds the table's notes to the plan, because they depend on the types in the target."""
+        self._notes += reader.notes(types)
+        for name, own, target in zip(reader.names, planned, types, strict=True):
+            self._notes += [
+                Omission(f'{entry.path}, column "{name}"', f"the {part} is discarded, because the column is {target}")
+                for wide, narrow, part in _LOSSES
+                if re.fullmatch(wide, own) and re.fullmatch(narrow, target)
+            ]
+        return reader.read(types)
 
     def _table_name(self, entry: Input) -> Name:
         if not self._options.table:

@@ -52,6 +52,7 @@ def _grouped_number(mark: str, group: str) -> str:
 BOOLEAN: Final = Spelling("boolean", "(?i:true|false)")
 LOCAL_BOOLEAN: Final = Spelling("boolean", f"(?i:{'|'.join(TRUE_WORDS + FALSE_WORDS)})", includes=BOOLEAN)
 INTEGER: Final = Spelling("bigint", r"-?[1-9]\d{0,17}+|0|-?(?:[1-8]\d|9[01])\d{17}")
+# UNMARKED and SPACED have neither a point nor a comma. SPACED groups digits with `GROUP_MARKS`.
 UNMARKED: Final = Spelling("numeric", rf"-?(?:{_WHOLE}(?:[eE][-+]\d{{1,3}})?|inf|Infinity)", includes=INTEGER)
 SPACED: Final = Spelling("numeric", rf"[-{MINUS}]?(?:{_WHOLE}|[1-9]\d{{0,2}}(?:[{GROUP_MARKS}]\d{{3}})+)", ".", INTEGER)
 DECIMAL: Final = Spelling("numeric", _plain_number("."), ".", UNMARKED)
@@ -65,7 +66,7 @@ _ADDRESS: Final = Spelling("text", r"[12]?\d?\d(?:\.[12]?\d?\d){3}")
 _SECONDS: Final = r":[0-5]\d(?:\.\d{1,6}+0{0,3}+|)"
 _TIME: Final = rf"(?:[01]\d|2[0-3]|\d):[0-5]\d(?:{_SECONDS}|)|(?:0?[1-9]|1[0-2]):[0-5]\d(?:{_SECONDS}|) ?[AaPp][Mm]"
 _ZONE: Final = r"Z| UTC| ?[-+](?:0\d|1[0-5])(?::?[0-5]\d)?"
-_FOURTH: Final = "(?:0[48]|[2468][048]|[13579][26])"
+_FOURTH: Final = "(?:0[48]|[2468][048]|[13579][26])"  # the multiples of 4 from 04 to 96
 # Any year, and a leap year.
 _YEARS: Final = (r"(?!0000)\d\d\d\d", rf"(?:\d\d{_FOURTH}|{_FOURTH}00)")
 _SHORT_YEARS: Final = (r"\d\d", f"(?:{_FOURTH}|00)")
@@ -100,8 +101,10 @@ def _moments(date: str, order: str | None = None) -> tuple[Spelling, ...]:
     )
 
 
-# Each list is in the order of preference.
-IN_STRINGS: Final = (
+# In the order of preference.
+SPELLINGS: Final = (
+    *(BOOLEAN, LOCAL_BOOLEAN),
+    *(INTEGER, UNMARKED, SPACED, DECIMAL, _ADDRESS, *GROUPED.values()),
     *_moments(_date("{y}-{m}-{d}")),
     *_moments(_date("{y}/{m}/{d}")),
     *(spelling for order in ("dmy", "mdy", "ymd") for spelling in _moments(_ordered_date(order), order)),
@@ -109,4 +112,3 @@ IN_STRINGS: Final = (
     Spelling("time", rf"(?!\d:\d\d *\n)(?:{_TIME})"),  # 1:30 may be a duration or a ratio
     Spelling("uuid", "-".join(f"[0-9a-fA-F]{{{digits}}}" for digits in (8, 4, 4, 4, 12))),
 )
-IN_CSV: Final = (BOOLEAN, LOCAL_BOOLEAN, INTEGER, UNMARKED, SPACED, DECIMAL, _ADDRESS, *GROUPED.values(), *IN_STRINGS)

@@ -14,7 +14,7 @@ from exdbsql.shell.cli import main
 from exdbsql.shell.importing.files import text_file
 from exdbsql.shell.importing.files.source import open_source
 from exdbsql.shell.importing.steps import Options
-from imported_files import imported
+from imported_files import imported, peak_bytes_until_error
 
 TIMESTAMP = "timestamp without time zone"
 
@@ -116,6 +116,8 @@ def test_a_guessed_encoding_is_reported(load, encoding, text):
         (column("01/02/2024|13/02/2024"), {"date_order": "mdy"}, 'line 3, column "v".*order mdy'),
         (column("5|1,234"), {}, 'line 3, column "v".*"1,234".*--decimal'),
         (column("1.234"), {}, "--decimal"),
+        (column("+5|+1.000"), {"existing": "id int, v int"}, 'line 3, column "v".*thousands.*--decimal'),
+        ("a,b\n1,2\nNA\n3,4\n", {"null": "NA"}, 'line 3, column "b": expected 2 fields'),
         (column("1,5"), {"decimal": "."}, 'line 2, column "v"'),
         (column("1"), {"types": {"w": "text"}}, '"w", which does not exist'),
         (column("1"), {"encoding": "x"}, '"x" does not exist'),
@@ -180,6 +182,42 @@ def test_other_columns_settle_an_ambiguous_one(load):
 
 def test_a_quoted_empty_field_is_null_only_in_a_typed_column(load):
     assert load('a,b\n"",""\n,\n1,x\n').rows == [(None, ""), (None, None), ("1", "x")]
+
+
+def test_rows_of_empty_fields_are_not_skipped_with_blank_lines(load):
+    assert load('a,b\n"",""\n,""\n\nx,y\n').rows == [("", ""), (None, ""), ("x", "y")]
+    assert load("a,b\nNA,\n,\n\nx,y\n", null="NA").rows == [(None, ""), ("", ""), ("x", "y")]
+
+
+@pytest.mark.parametrize(("end", "problem"), [("", "never closed"), ('3,"z"\n', "not closed at the end")])
+def test_a_stray_quote_does_not_fill_the_memory(tmp_path, monkeypatch, end, problem):
+    monkeypatch.setattr(text_file, "BLOCK_SIZE", 4096)
+    (path := tmp_path / "a.csv").write_text('a,b\n1,"x\n' + "2,y\n" * 500_000 + end)
+    assert peak_bytes_until_error(path, f"line 2, column 2: the quote is {problem}") < path.stat().st_size / 2
+
+
+def test_a_header_that_could_be_data_is_reported(load):
+    assert 'read as column names despite "1"' in load("1,unknown\n2,30\n").notes
+    assert load("1,unknown\n2,30\n", header=True).notes == ""
+
+
+@pytest.mark.parametrize(
+    ("sql_type", "stored", "lost"),
+    [
+        ("date", "2024-01-02", ["time of day"]),
+        ("timestamp(3)", "2024-01-02 03:04:00", ["UTC offset"]),
+        ("time", "03:04:00", ["date", "UTC offset"]),
+        ("timestamptz", "2024-01-02 01:04:00+00", []),
+    ],
+)
+def test_the_part_that_an_existing_column_discards_is_reported(load, sql_type, stored, lost):
+    found = load(column("2024-01-02 03:04+02"), existing=f"id int, v {sql_type}")
+    assert (found.rows, re.findall('column "v": the (.*) is discarded', found.notes)) == ([("1", stored)], lost)
+
+
+def test_notes_follow_the_types_of_an_existing_table(load):
+    assert load("a,b\n1.234,x\n", existing="a text, b text").notes == ""
+    assert "read as the decimal mark" in load("a,b\n1.234,x\n007,y\n", existing="a numeric, b text").notes
 
 
 def test_the_last_row_decides_the_type(load, monkeypatch):

@@ -6,7 +6,7 @@ import pytest
 
 from exdbsql import DataError
 from exdbsql.shell.importing.files import text_file
-from imported_files import imported
+from imported_files import imported, peak_bytes_until_error
 
 
 @pytest.fixture
@@ -50,6 +50,20 @@ def test_an_array_survives_any_block_boundary(load, monkeypatch, indent):
     assert load(json.dumps(rows, indent=indent)).rows == [(str(row["a"]), row["b"]) for row in rows]
 
 
+def test_a_nested_object_keeps_the_last_value_of_a_key_as_jsonb_does(load):
+    assert load(r'{"a": {"a": 1, "a": 2}, "b": "\u002c"}').rows == [('{"a": 2}', ",")]
+
+
+def test_the_null_marker_matches_with_any_escapes(load):
+    text = r'{"a": "é/a", "b": "\u00e9\/a", "c": "\u00E9/a", "d": "é/A", "e": "é/ab"}'
+    assert load(text, null="é/a").rows == [(None, None, None, "é/A", "é/ab")]
+
+
+def test_a_missing_comma_does_not_fill_the_memory(tmp_path):
+    (path := tmp_path / "a.json").write_text('[{"a": 1 "b": 2}' + ',\n{"a": 1}' * 500_000 + "]")
+    assert peak_bytes_until_error(path, "line 1: invalid JSON") < path.stat().st_size / 2
+
+
 def test_existing_types_decide(load):
     text = '{"a": "x", "b": ["y,z", null], "c": 2.0, "d": "1,5", "e": "NA"}'
     found = load(text, existing="a jsonb, b text[], c int, d numeric, e int", null="NA")
@@ -65,6 +79,8 @@ def test_existing_types_decide(load):
         ('{"a": "é"}\n{"a": "\udcff"}\n', "line 2, character 8: invalid byte 0xff"),
         ('[\n{"a": 1},\n2]', "line 3: a row must be a JSON object"),
         ('[\n{"a": 1}', 'line 2: invalid JSON: expected ","'),
+        ('{"a": 1}\n\n{"a": 1, "b": 2, "\\u0061": 3}\n', 'a.json, line 3, column "a": the object has this key 2 times'),
+        ('[{"\\u002C": 1},\n{"a": 1,\n"a": 2}]', 'line 2, column "a": the object has this key'),
         ("[]", "the file is empty"),
     ],
 )
