@@ -1,7 +1,7 @@
 """Reads a JSON file twice: first for its keys and types, then for its rows. A missing key is NULL."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from itertools import chain, repeat
 from typing import Final
 
@@ -20,7 +20,7 @@ from exdbsql.shell.importing.steps import Chunk, Omission, Options
 _MAX_COLUMNS: Final = 1600
 # The SQL type for each kind of value, and the characters that such a value starts with.
 _KINDS: Final = {"text": '"', "numeric": "-0123456789", "boolean": "tf", "jsonb": "{["}
-_JSON_NULL: Final = msgspec.Raw(b"null")
+_encode_lines: Final = msgspec.json.Encoder().encode_lines
 _decode_strings: Final = msgspec.json.Decoder(str | None).decode_lines
 _decode_array: Final = msgspec.json.Decoder(list[msgspec.Raw]).decode
 
@@ -35,7 +35,7 @@ class _Key:
         self._is_integer = True
 
     def values(self, records: Sequence[Record], name: str) -> str:
-        text = "\n" + b"\n".join(map(dict.get, records, repeat(name), repeat(_JSON_NULL))).decode()
+        text = "\n" + _encode_lines(map(dict.get, records, repeat(name))).decode()[:-1]
         return text if self._null is None else self._null.sub("\nnull", text)
 
     def add(self, values: str, rows_before: int) -> None:
@@ -115,7 +115,10 @@ class JsonFile:
         return [sql_type if key.has_only_strings and not _is_json(sql_type) else "" for key, sql_type in pairs]
 
     def _examine(self, records: Sequence[Record]) -> None:
-        for name in dict.fromkeys(chain.from_iterable(records)):
+        names: Collection[str] = set().union(*records)
+        if any(name not in self._keys for name in names):  # new columns keep the file's order
+            names = dict.fromkeys(chain.from_iterable(records))
+        for name in names:
             key = self._keys.get(name) or self._keys.setdefault(name, _Key(self._null))
             if len(self._keys) > _MAX_COLUMNS:
                 problem = f"the objects have more than {_MAX_COLUMNS} different keys"
