@@ -6,7 +6,6 @@ created. The file saves parsing it twice.
 
 import marshal
 import os
-import re
 from collections.abc import Iterator, Sequence
 from itertools import product
 from typing import IO, Final, NamedTuple
@@ -15,14 +14,12 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.copy_text import CHUNK_BYTES, NULL, escape
 from exdbsql.shell.importing.mysql.column_types import count_misfits
-from exdbsql.shell.importing.mysql.constants import NUMBER_TYPES, converter, decode
+from exdbsql.shell.importing.mysql.constants import converter
 from exdbsql.shell.importing.mysql.definitions import SourceTable
 from exdbsql.shell.importing.mysql.script import Script
 from exdbsql.shell.importing.steps import Chunk
 
 _NULLS: Final = frozenset(map(bytes, product(b"Nn", b"Uu", b"Ll", b"Ll")))
-_VERBATIM_TYPE: Final = re.compile(r"text|character.*|jsonb?|date|time.* without time zone")
-_VERBATIM_STRINGS: Final = re.compile(r"""(?>(?:'(?!0000-)(?>[^'\\\t\n\r\ufeff\ufffd]++|\\[nr\\'"])*+'|NULL)\n)*+""")
 
 
 class Reading(NamedTuple):
@@ -107,8 +104,6 @@ class Rows:
     ) -> list[str]:
         name = self.names[position] if self.names else str(position + 1)
         column = self._table.columns.get(name.lower())
-        if not (column and column.type == "bit") and (verbatim := _verbatim(constants, type_name, reading.encoding)):
-            return verbatim
         convert = converter(column.type if column else None, type_name, *reading)
         fields: list[str] = []
         try:
@@ -122,15 +117,3 @@ class Rows:
 
     def _error(self, line: int, problem: str) -> DataError:
         return DataError(f"{self._file_name}, line {line}{problem}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT)
-
-
-def _verbatim(constants: Sequence[bytes], type_name: str, encoding: str) -> list[str] | None:
-    """Returns the fields if COPY reads all constants as MySQL does. The two share numbers and the common escapes."""
-    joined = b"\n".join(constants)
-    if type_name.startswith((*NUMBER_TYPES, "boolean")) and not joined.translate(None, b"0123456789.-NUL\n"):
-        return joined.decode().replace("NULL", NULL).split("\n")
-    if _VERBATIM_TYPE.fullmatch(type_name):
-        text = decode(joined, encoding, "replace")
-        if _VERBATIM_STRINGS.fullmatch(text + "\n"):
-            return [NULL if each == "NULL" else each[1:-1] for each in text.split("\n")]
-    return None
