@@ -1,7 +1,7 @@
 """The dictionary: all definitions of a database, as one immutable value.
 
 A DDL statement creates a new dictionary, so a reader always sees consistent definitions and detects a change by the
-version. All nodes of a cluster apply the same statements in the same order, so their dictionaries and IDs are equal.
+version. All nodes of a cluster apply the same changes in the same order, so their dictionaries and IDs are equal.
 IDs are never reused: a table that is dropped and created again has a new ID.
 
 Versions share the storage of their unchanged entries, and two lookups find entries by what they depend on. A change
