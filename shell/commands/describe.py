@@ -16,8 +16,8 @@ from exdbsql.shell.connection.database import Result
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.catalog import column_of, quoted_name
 from exdbsql.shell.execution.context import CommandError, Context
+from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.render.local_result import columns
-from exdbsql.shell.render.tables import visible
 
 GROUP = "Schema"
 _DESCRIPTION = columns(

@@ -20,10 +20,10 @@ from exdbsql.shell.execution.context import CommandError, Context, Outcome
 from exdbsql.shell.execution.copying import run_stream_copy, stream_copy
 from exdbsql.shell.execution.local_times import in_local_time
 from exdbsql.shell.execution.progress import run_with_progress, shows_progress
+from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.render.formats import render
 from exdbsql.shell.render.messages import error_text
 from exdbsql.shell.render.settings import HUMAN_FORMATS
-from exdbsql.shell.render.tables import visible
 
 _CHANGES_NAMES = frozenset({"CREATE", "DROP", "ALTER", "DO", "CALL"})
 

@@ -20,8 +20,9 @@ from typing import Any
 
 from exdbsql.shell.connection.database import ResultColumn
 from exdbsql.shell.render import tables
+from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.render.settings import HUMAN_FORMATS, Settings
-from exdbsql.shell.render.tables import Look, visible
+from exdbsql.shell.render.tables import Look
 from exdbsql.shell.render.values import is_right_aligned, json_text, plain_text
 
 Columns = Sequence[ResultColumn]

@@ -24,7 +24,7 @@ from exdbsql.schema.errors import (
     OperationalError,
 )
 from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
-from exdbsql.shell.render.tables import visible
+from exdbsql.shell.render.escaping import visible
 
 _LINE_WIDTH = 72
 _OWN_DOING = frozenset({states.QUERY_CANCELED, states.IN_FAILED_SQL_TRANSACTION, states.READ_ONLY_SQL_TRANSACTION})

@@ -4,10 +4,11 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 from typing import Any, Final
 
+from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.render.formats import render
 from exdbsql.shell.render.local_result import columns
 from exdbsql.shell.render.settings import Settings
-from exdbsql.shell.render.tables import Look, visible
+from exdbsql.shell.render.tables import Look
 
 Document = dict[str, Any]
 

@@ -1,9 +1,6 @@
 """Renders aligned tables and the expanded (vertical) display.
 
-tabulate aligns the columns; the layout is psql's: a header, a rule, right-aligned numbers, ``(3 rows)`` below; a cell
-of
-several lines carries a ``+`` where it goes on. Control characters are written escaped, so that a value cannot drive the
-terminal. Widths are columns of the terminal, not characters: wide East Asian letters count two.
+The layout is psql's, and tabulate aligns the columns. Widths are in terminal columns, so a wide character counts twice.
 """
 
 from collections.abc import Iterator, Sequence
@@ -15,6 +12,7 @@ import tabulate
 from prompt_toolkit.utils import get_cwidth
 
 from exdbsql.shell.connection.database import ResultColumn
+from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.render.values import is_right_aligned, plain_text
 
 BOLD, DIM, PLAIN = "\x1b[1m", "\x1b[2m", "\x1b[0m"
@@ -54,19 +52,6 @@ def bare(text: str) -> str:
     for code in (PLAIN, BOLD, DIM):
         text = text.replace(code, "")
     return text
-
-
-def visible(text: str) -> str:
-    """`text` with control characters written as escapes; tabs and line ends are the caller's business."""
-    if text.isprintable():
-        return text
-    return "".join(char if char.isprintable() else _escape(char) for char in text)
-
-
-def _escape(char: str) -> str:
-    named = {"\t": "\\t", "\n": "\\n", "\r": "\\r"}
-    code = ord(char)
-    return named.get(char) or (f"\\x{code:02x}" if code < 256 else f"\\u{code:04x}")
 
 
 def cell_of(text: str) -> str:

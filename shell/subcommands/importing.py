@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from exdbsql.shell.render.escaping import visible
 from exdbsql.shell.subcommands.backup import locate
 from exdbsql.shell.subcommands.exits import or_exit
 
@@ -168,7 +169,6 @@ def _refuse_omissions(omissions: "Sequence[Omission]") -> None:
 
 def _print_report(report: "Report") -> None:
     from exdbsql.shell.importing.translation.names import qualified
-    from exdbsql.shell.render.tables import visible
 
     total, tables = sum(report.rows.values()), len(report.rows)
     for name, count in report.rows.items():
@@ -181,7 +181,6 @@ def _print_report(report: "Report") -> None:
 
 def _omission_lines(omissions: "Sequence[Omission]") -> list[str]:
     """Line breaks are escaped, so that a name cannot end a SQL comment."""
-    from exdbsql.shell.render.tables import visible
 
-    lines = [visible(f"  {item.subject}: {item.reason}".replace("\n", "\\n")) for item in omissions]
+    lines = [visible(f"  {item.subject}: {item.reason}") for item in omissions]
     return ["Omissions and notes:", *lines] if lines else []
