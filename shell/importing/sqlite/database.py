@@ -11,7 +11,20 @@ from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.sqlite.syntax import fold
 
 _COLLATION: Final = re.compile(r"""\bCOLLATE\s+["'`\[]?([\w-]+)""", re.IGNORECASE)
-_SHADOW_SUFFIX: Final = re.compile(r"_(config|content|data|docsize|idx|node|parent|rowid|segdir|segments|stat)$")
+# The tables that store a full-text index or an R-tree: the suffix of their name, and their columns.
+_SHADOW_COLUMNS: Final = {
+    "config": "k v",
+    "content": "(doc)?id c0.*",
+    "data": "id block",
+    "docsize": "id sz( origin)?|docid size",
+    "idx": "segid term pgno",
+    "node": "nodeno data",
+    "parent": "nodeno parentnode",
+    "rowid": "rowid nodeno.*",
+    "segdir": "level idx start_block .*",
+    "segments": "blockid block",
+    "stat": "id value",
+}
 
 
 class Database:
@@ -44,7 +57,14 @@ class Database:
     def is_internal(self, table: str) -> bool:
         """Tells whether a table is SQLite's own, is virtual, or stores a virtual table."""
         name = fold(table)
-        return name.startswith("sqlite_") or bool({name, _SHADOW_SUFFIX.sub("", name)} & self.virtual_tables)
+        if name.startswith("sqlite_") or name in self.virtual_tables:
+            return True
+        owner, _, suffix = name.rpartition("_")
+        if owner not in self.virtual_tables or suffix not in _SHADOW_COLUMNS:
+            return False
+        # An ordinary table can have such a name too. A dump may fill a table that only the module would create.
+        columns = self.value("SELECT group_concat(name, ' ') FROM pragma_table_info(?)", table)
+        return columns is None or re.fullmatch(_SHADOW_COLUMNS[suffix], columns) is not None
 
     def accept_collations(self, sql: str) -> None:
         """Defines the application's collations that `sql` names. SQLite cannot read their tables otherwise."""

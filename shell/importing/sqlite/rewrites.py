@@ -10,24 +10,28 @@ from typing import Final
 
 from sqlglot import exp
 
+from exdbsql.shell.importing.sqlite import queries
+from exdbsql.shell.importing.sqlite.comparisons import case, choice, comparison
 from exdbsql.shell.importing.sqlite.operands import (
-    NUMBERS,
     build,
     condition,
+    floating,
     kind,
-    kind_of_type,
     number,
+    plain_text,
     refusal,
+    require_comparable,
     text,
     typed,
 )
+from exdbsql.shell.importing.sqlite.spellings import kind_of_type
 from exdbsql.shell.importing.sqlite.times import rewrite_time
 from exdbsql.shell.importing.translation.expressions import Node
 
-_SAME_MEANING: Final = (
-    *(exp.Count, exp.Exists, exp.RowNumber, exp.Rank, exp.DenseRank, exp.Ntile, exp.Lag, exp.Lead),
-    *(exp.FirstValue, exp.LastValue, exp.TsOrDsToTimestamp),
-)
+# These pass their operands on without comparing them, or have a rule that checks them.
+_ANY_SPELLING: Final = (exp.Alias, exp.Paren, exp.Count, exp.Is, exp.Anonymous, exp.TsOrDsToTimestamp)
+_STRUCTURE: Final = (exp.Query, exp.From, exp.Join, exp.CTE, exp.Exists, exp.Column)
+_SAME_MEANING: Final = (exp.Exists, exp.TsOrDsToTimestamp)
 _OTHER_MEANING: Final = (exp.Func, exp.Binary)
 
 
@@ -35,6 +39,9 @@ def rewrite(node: Node) -> Node:
     """Returns the node or its replacement. Raises `UntranslatableError` if the target could answer differently."""
     if (time := rewrite_time(node)) is not None:
         return time
+    if not isinstance(node, _ANY_SPELLING + _STRUCTURE):
+        for operand in node.iter_expressions():
+            require_comparable(operand)
     for classes, rule in _RULES.items():
         if isinstance(node, classes):
             return rule(node)
@@ -55,20 +62,10 @@ def _transparent(node: Node) -> Node:
     return node
 
 
-def _comparison(node: Node) -> Node:
-    operands = list(node.iter_expressions())
-    kinds = set(map(kind, operands))
-    if "boolean" in kinds and kinds.intersection(NUMBERS):
-        return _convert(node, number, "this", "expression", "expressions", "low", "high")
-    constants = [each.name for each in operands if each.is_string]
-    # SQLite reads '2024' as a number beside a date. As text, midnight of a day is greater than the day alone.
-    numeric = kinds & {"date", "timestamp", "timestamptz"} and any(map(str.isdigit, constants))
-    day_alone = kinds & {"timestamp", "timestamptz"} and any(":" not in each for each in constants)
-    if numeric or (day_alone and not isinstance(node, exp.GTE | exp.LT)):
+def _join(node: Node) -> Node:
+    if node.method == "NATURAL":  # Older versions of sqlglot do not resolve its columns.
         raise refusal(node)
-    if {"date", "text"} <= kinds:
-        return _convert(node, text, "this", "expression", "expressions", "low", "high")
-    return node
+    return _convert(node, condition, "on")
 
 
 def _is(node: Node) -> Node:
@@ -77,7 +74,7 @@ def _is(node: Node) -> Node:
     if isinstance(node.expression, exp.Boolean):
         return _convert(node, condition, "this")
     operator = exp.NullSafeNEQ if node.args.get("negate") else exp.NullSafeEQ
-    return _comparison(operator(this=node.this, expression=node.expression))
+    return rewrite(operator(this=node.this, expression=node.expression))
 
 
 def _arithmetic(node: Node) -> Node:
@@ -87,20 +84,19 @@ def _arithmetic(node: Node) -> Node:
     # SQLite stores a whole decimal as an integer, so the kind of its division depends on the row.
     if (isinstance(node, exp.Div) and result == "numeric") or (isinstance(node, exp.Mod) and result != "bigint"):
         raise refusal(node)
+    if result != "bigint":
+        _convert(node, floating, "this")  # SQLite has no exact fractions: 0.1 * 3 is not 0.3.
     if isinstance(node, exp.Div | exp.Mod):
-        left = "a" if result == "bigint" else "CAST(a AS double precision)"
         sign = "/" if isinstance(node, exp.Div) else "%"
-        return build(f"{left} {sign} NULLIF(b, 0)", result, a=node.this, b=node.expression)
+        return build(f"a {sign} NULLIF(b, 0)", result, a=node.this, b=node.expression)
     return typed(node, result)
 
 
 def _sum(node: Node) -> Node:
-    if isinstance(node.this, exp.Distinct):
-        operand = _convert(node.this, number, "expressions").expressions[0]
-    else:
-        operand = _convert(node, number).this
-    node.type = operand.type
-    return _whole_sum(typed(node, "double precision") if isinstance(node, exp.Avg) else node)
+    operand = node.this.expressions[0] if isinstance(node.this, exp.Distinct) else node.this
+    result = "real" if isinstance(node, exp.Avg) else kind(number(operand))
+    operand.replace(number(operand).copy() if result == "integer" else floating(operand))
+    return _whole_sum(typed(node, {"integer": "bigint", "decimal": "numeric"}.get(result, "double precision")))
 
 
 def _whole_sum(node: Node) -> Node:
@@ -151,7 +147,7 @@ def _cast(node: Node) -> Node:
         case "text":
             return text(node.this)
         case "real":
-            return build("CAST(a AS double precision)", "double precision", a=number(node.this))
+            return floating(node.this)
         case "integer":
             value = number(node.this)
             return build(f"CAST({'a' if kind(value) == 'integer' else 'trunc(a)'} AS bigint)", "bigint", a=value)
@@ -173,12 +169,14 @@ def _substring(node: Node) -> Node:
 
 def _on_text(node: Node, result: str, *keys: str) -> Node:
     """Functions ignore COLLATE NOCASE, so citext becomes text."""
+    return typed(_convert(node, plain_text, *keys), result)
 
-    def plain(operand: Node) -> Node:
-        nocase = operand.type and operand.type.sql().lower() == "citext"
-        return build("CAST(a AS text)", "text", a=operand) if nocase else text(operand)
 
-    return typed(_convert(node, plain, *keys), result)
+def _concatenation(node: Node) -> Node:
+    """SQLite applies || before arithmetic, but some versions of sqlglot parse it the other way."""
+    if any(isinstance(each, exp.Binary) and not isinstance(each, exp.DPipe) for each in node.iter_expressions()):
+        raise refusal(node)
+    return _on_text(node, "text")
 
 
 def _group_concat(node: Node) -> Node:
@@ -187,14 +185,9 @@ def _group_concat(node: Node) -> Node:
     return _on_text(node, "text", "this")
 
 
-def _branch(node: Node) -> Node:
-    compares = isinstance(node.parent, exp.Case) and node.arg_key == "ifs" and node.parent.this
-    return node if compares else _convert(node, condition, "this")
-
-
 def _hexadecimal(node: Node) -> Node:
     if node.args.get("is_integer"):
-        return typed(exp.Literal.number(int(node.name, 16)), "bigint")
+        return typed(exp.Literal.number(int.from_bytes(int(node.name, 16).to_bytes(8), signed=True)), "bigint")
     return build("CAST(a AS bytea)", "bytea", a=exp.Literal.string("\\x" + node.name))
 
 
@@ -202,14 +195,6 @@ def _collate(node: Node) -> Node:
     if isinstance(node.parent, exp.Ordered) and node.expression.name.upper() == "NOCASE":
         return _ascii_case(node.this)
     raise refusal(node)
-
-
-def _subquery(node: Node) -> Node:
-    """A scalar subquery gives its first row, where the target would raise an error."""
-    scalar = isinstance(node.parent, exp.Alias | exp.Binary | exp.Func | exp.Select | exp.Ordered)
-    if scalar and isinstance(node.this, exp.Select) and not node.this.args.get("limit"):
-        node.this.limit(1, copy=False)
-    return node
 
 
 def _limit(node: Node) -> Node:
@@ -225,13 +210,18 @@ def _other_function(node: Node) -> Node:
 _RULES: Final[Mapping[tuple[type, ...], Callable[[Node], Node]]] = {
     (exp.Paren, exp.Alias): _transparent,
     (exp.And, exp.Or, exp.Not, exp.Where, exp.Having): lambda node: _convert(node, condition),
-    (exp.Join,): lambda node: _convert(node, condition, "on"),
-    (exp.Subquery,): _subquery,
+    (exp.Join,): _join,
+    (exp.Column,): queries.column,
+    (exp.Select,): queries.select,
+    (exp.SetOperation,): queries.compound,
+    (exp.Subquery,): queries.subquery,
+    (exp.Ordered,): queries.ordered,
     (exp.Limit,): _limit,
-    (exp.If,): _branch,
-    (exp.Case,): lambda node: node,
-    (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE, exp.In, exp.Between): _comparison,
-    (exp.NullSafeEQ, exp.NullSafeNEQ, exp.Coalesce, exp.Nullif): _comparison,
+    (exp.Case, exp.If): case,
+    (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE, exp.In, exp.Between): comparison,
+    (exp.NullSafeEQ, exp.NullSafeNEQ): comparison,
+    (exp.Coalesce, exp.Nullif, exp.Lag, exp.Lead, exp.FirstValue, exp.LastValue): choice,
+    (exp.Count, exp.RowNumber, exp.Rank, exp.DenseRank, exp.Ntile): lambda node: typed(node, "bigint"),
     (exp.Is,): _is,
     (exp.Add, exp.Sub, exp.Mul, exp.Div, exp.Mod, exp.BitwiseAnd, exp.BitwiseOr): _arithmetic,
     (exp.Abs, exp.Neg): lambda node: _transparent(_convert(node, number)),
@@ -242,9 +232,10 @@ _RULES: Final[Mapping[tuple[type, ...], Callable[[Node], Node]]] = {
     (exp.Escape,): _escape,
     (exp.Glob,): _glob,
     (exp.Lower, exp.Upper): lambda node: _ascii_case(node.this, upper=isinstance(node, exp.Upper)),
-    (exp.DPipe, exp.Trim, exp.Replace): lambda node: _on_text(node, "text"),
+    (exp.DPipe,): _concatenation,
+    (exp.Trim, exp.Replace): lambda node: _on_text(node, "text"),
     (exp.StrPosition,): lambda node: _on_text(node, "bigint", "this", "substr"),
-    (exp.Length,): lambda node: node if kind(node.this) == "blob" else _on_text(node, "bigint"),
+    (exp.Length,): lambda node: typed(node, "bigint") if kind(node.this) == "blob" else _on_text(node, "bigint"),
     (exp.Substring,): _substring,
     (exp.GroupConcat,): _group_concat,
     (exp.Cast,): _cast,

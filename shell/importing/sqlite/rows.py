@@ -54,10 +54,10 @@ def _interval(value: object) -> str:
 
 
 def _moment(value: object) -> str:
-    """A number is a Julian day, or Unix time in seconds or milliseconds."""
-    if isinstance(value, str) or not isinstance(value, int | float):
+    """A number is a Julian day, or Unix time in seconds or milliseconds. SQLite can store noon as an integer."""
+    if not isinstance(value, int | float):
         return _text(value)
-    if isinstance(value, float) and _FIRST_JULIAN_DAY <= value < _LAST_JULIAN_DAY:
+    if _FIRST_JULIAN_DAY <= value < _LAST_JULIAN_DAY:
         return str(_EPOCH + timedelta(milliseconds=round((value - _EPOCH_JULIAN_DAY) * 86_400_000)))
     try:
         elapsed = timedelta(seconds=value) if abs(value) < _LEAST_MILLISECONDS else timedelta(milliseconds=value)

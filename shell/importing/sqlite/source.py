@@ -12,12 +12,13 @@ from exdbsql.shell.importing.sqlite.column_types import define_conditions
 from exdbsql.shell.importing.sqlite.database import Database, open_file, reporting
 from exdbsql.shell.importing.sqlite.definitions import TableWriter
 from exdbsql.shell.importing.sqlite.dump import restore
+from exdbsql.shell.importing.sqlite.queries import prepared
 from exdbsql.shell.importing.sqlite.rewrites import rewrite
 from exdbsql.shell.importing.sqlite.rows import read_rows
 from exdbsql.shell.importing.sqlite.syntax import fold, quoted, split_at
 from exdbsql.shell.importing.sqlite.tables import SourceTable, describe_tables, next_rowid
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Options, Plan, Table
-from exdbsql.shell.importing.translation.expressions import Translator
+from exdbsql.shell.importing.translation.expressions import Translator, UntranslatableError
 from exdbsql.shell.importing.translation.names import Namespace
 from exdbsql.shell.importing.translation.views import View, translate_views
 
@@ -100,14 +101,17 @@ def _views(
     database: Database, translator: Translator, names: Namespace, options: Options
 ) -> Iterator[Definition | Omission]:
     views = []
-    for name, sql in database.objects("view").items():
+    statements = database.objects("view")
+    folded = set(map(fold, statements))
+    for name, sql in statements.items():
         subject = f'view "{name}"'
         try:
             columns = [column for (column,) in database.rows("SELECT name FROM pragma_table_info(?)", name)]
-        except sqlite3.OperationalError as error:
+            query = prepared(translator.parse(split_at(sql, "AS")[1]), folded)
+        except (sqlite3.OperationalError, UntranslatableError) as error:
             yield Omission(subject, str(error))
         else:
-            views.append(View(name, Name(None, names.add(name, subject)), split_at(sql, "AS")[1], columns))
+            views.append(View(name, Name(None, names.add(name, subject)), query, columns))
     yield from translate_views(views, translator, keep_case=options.keep_case)
 
 

@@ -3,13 +3,17 @@
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from typing import Final
 
 from exdbsql.shell.importing.sqlite.column_types import Candidate, choose_types, declared_candidates
 from exdbsql.shell.importing.sqlite.database import Database
-from exdbsql.shell.importing.sqlite.syntax import Clauses, fold, quoted, table_clauses
+from exdbsql.shell.importing.sqlite.spellings import operand_type
+from exdbsql.shell.importing.sqlite.syntax import Clauses, elements, fold, quoted, split_at, table_clauses
 from exdbsql.shell.importing.steps import Name, Omission, Options
 from exdbsql.shell.importing.translation.expressions import Column, Relation
 from exdbsql.shell.importing.translation.names import SYSTEM_COLUMNS, Namespace
+
+_PLAIN_KEY: Final = re.compile(r"\W?\w+\W?(\s+(ASC|DESC))?", re.IGNORECASE)
 
 
 @dataclass
@@ -23,6 +27,7 @@ class SourceColumn:
     key_position: int
     name: str = ""
     type: str = ""
+    operand_type: str = ""  # with its spelling, if an expression may read the column
 
 
 @dataclass
@@ -44,7 +49,9 @@ class SourceTable:
     @property
     def relation(self) -> Relation:
         """The table as the translator needs it."""
-        columns = {each.source_name: Column(each.name, each.type) for each in self.columns.values()}
+        columns = {
+            each.source_name: Column(each.name, each.operand_type or each.type) for each in self.columns.values()
+        }
         return Relation(Name(None, self.name), columns)
 
     def subject(self, column: SourceColumn | None = None) -> str:
@@ -59,6 +66,8 @@ class SourceTable:
 def describe_tables(database: Database, names: Namespace, options: Options) -> Iterator[SourceTable]:
     """Yields the ordinary tables."""
     statements = database.objects("table")
+    django = "django_migrations" in statements
+    views = fold(" ".join(database.objects("view").values()))
     for name, sql in statements.items():
         if database.is_internal(name):
             continue
@@ -66,7 +75,10 @@ def describe_tables(database: Database, names: Namespace, options: Options) -> I
         columns = {fold(row[0]): SourceColumn(*row) for row in rows}
         table = SourceTable(name, names.add(name, f'table "{name}"'), table_clauses(sql), columns)
         _name_columns(table, Namespace(keep_case=options.keep_case, reserved=SYSTEM_COLUMNS))
-        _type_columns(database, table, options, django="django_migrations" in statements)
+        _type_columns(database, table, options, django=django)
+        _find_spellings(database, table, views)
+        if django and not options.append:
+            table.omissions += _possible_durations(database, table, options)
         # Every primary key has an index, except an alias of the rowid.
         indexed = database.value("SELECT 1 FROM pragma_index_list(?) WHERE origin = 'pk'", name)
         if table.key and not indexed and "int" in table.key[0].type.lower():
@@ -103,6 +115,33 @@ def _type_columns(database: Database, table: SourceTable, options: Options, *, d
         column = table.columns[key]
         reasons = _set_type(column, chosen, declared[key], table.clauses.collations.get(key, "BINARY"))
         table.omissions += [Omission(table.subject(column), reason) for reason in reasons]
+
+
+def _find_spellings(database: Database, table: SourceTable, views: str) -> None:
+    """Each column costs a scan, so this skips those that no view, check, generated column or index can compute with."""
+    expressions = [*(check for _, check in table.clauses.checks), *table.clauses.generated.values()]
+    query = "SELECT sql FROM sqlite_master WHERE type = 'index' AND tbl_name = ? AND sql NOT NULL"
+    for (sql,) in database.rows(query, table.source_name):
+        expressions += [split_at(sql, "WHERE")[1], *(key for key in elements(sql) if not _PLAIN_KEY.fullmatch(key))]
+    in_view, sql = _mentions(views, table.source_name), fold(" ".join(expressions))
+    for column in table.columns.values():
+        if in_view or _mentions(sql, column.source_name):
+            column.operand_type = operand_type(database, table.source_name, column.source_name, column.type)
+
+
+def _mentions(folded_sql: str, name: str) -> bool:
+    return all(word in folded_sql for word in re.findall(r"\w+", fold(name)))
+
+
+def _possible_durations(database: Database, table: SourceTable, options: Options) -> Iterator[Omission]:
+    """Django declares both a DurationField and a BigIntegerField as bigint, so only the user can tell them apart."""
+    links = database.rows('SELECT "from" FROM pragma_foreign_key_list(?)', table.source_name)
+    for column in table.columns.values():
+        is_key = column.key_position or (column.source_name,) in links
+        is_given = any(fold(key) in table.type_keys(column) for key in options.types)
+        if column.declaration.lower() == "bigint" and not is_key and not is_given:
+            option = f"--type {table.source_name}.{column.source_name}=interval"
+            yield Omission(table.subject(column), f"if it is a DurationField, Django needs {option} instead of bigint")
 
 
 def _referenced_declaration(database: Database, table: SourceTable, column: SourceColumn) -> str:

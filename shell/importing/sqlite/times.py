@@ -5,7 +5,8 @@ from typing import Final
 
 from sqlglot import exp
 
-from exdbsql.shell.importing.sqlite.operands import build, kind, refusal
+from exdbsql.shell.importing.sqlite.operands import build, kind, refusal, spelling, text
+from exdbsql.shell.importing.sqlite.spellings import OPAQUE
 from exdbsql.shell.importing.translation.expressions import Node
 
 _FORMATS: Final = {"date": "%Y-%m-%d", "time": "%H:%M:%S", "datetime": "%Y-%m-%d %H:%M:%S", "unixepoch": "%s"}
@@ -32,14 +33,24 @@ def rewrite_time(node: Node) -> Node | None:
     return _formatted(node, _FORMATS[name], value)
 
 
+def _is_converted(node: Node) -> bool:
+    """Tells whether arithmetic, a cast or an assignment to a column converts the text that strftime() returns."""
+    if isinstance(node.parent, exp.Paren):
+        return _is_converted(node.parent)
+    return isinstance(node.parent, exp.Add | exp.Sub | exp.Mul | exp.Div | exp.Mod | exp.Cast | None)
+
+
 def _formatted(node: Node, form: str, value: Node) -> Node:
     if value.is_string and value.name.lower() == "now":
         value = build("CURRENT_TIMESTAMP", "timestamptz")
-    if kind(value) not in ("date", "timestamp", "timestamptz"):
+    elif "%f" in form:  # SQLite rounds to milliseconds, and the target truncates.
+        raise refusal(node)
+    if kind(value) not in ("date", "timestamp", "timestamptz") or spelling(value) == OPAQUE:
         raise refusal(node)
     moment = "a AT TIME ZONE 'UTC'" if kind(value) == "timestamptz" else "a"
     if form == "%s":
-        return build(f"CAST(floor(extract(epoch FROM {moment})) AS bigint)", "bigint", a=value)
+        seconds = build(f"CAST(floor(extract(epoch FROM {moment})) AS bigint)", "bigint", a=value)
+        return text(seconds) if isinstance(node, exp.TimeToStr) and not _is_converted(node) else seconds
     parts = re.findall("%?.", form, re.DOTALL)
     if not _PATTERNS.keys() >= set(parts):
         raise refusal(node)

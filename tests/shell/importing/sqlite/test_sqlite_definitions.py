@@ -56,10 +56,10 @@ QUERIES = [
     "SELECT date(at), datetime(d), strftime('%Y-%m', at), d > '2024-01', at >= '2024-01-02' FROM t",
     "SELECT x / 2 FROM (SELECT sum(n) AS x FROM t)",
     "SELECT x / 2, y / 2 FROM (SELECT n / 2 AS x, round(n) AS y FROM t)",
-    "SELECT a.id, z.n FROM t a JOIN t z ON a.id = z.id + 1 WHERE a.id IN (SELECT id FROM t WHERE b) ORDER BY 1",
+    "SELECT a.id, z.id FROM t a JOIN t z ON a.id = z.id + 1 WHERE a.id IN (SELECT id FROM t WHERE b) ORDER BY 1",
     "WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < 3) SELECT x FROM c",
 ]
-UNTRANSLATABLE = ["p / 2", "substr(s, -1)", "r || ''", "max(n, 1)", "d - 1", "at <= '2024-01-02'", "date(d, '+1 day')"]
+UNTRANSLATABLE = ["p / 2", "substr(s, -1)", "r || ''", "max(n, 1)", "d - 1", "date(d, '+1 day')"]
 
 
 def test_constraints_defaults_and_sequences(migration):

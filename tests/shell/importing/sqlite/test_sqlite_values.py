@@ -53,6 +53,37 @@ def test_numbers_convert_to_a_requested_timestamp(migration):
     assert migration.rows("SELECT at::text FROM t") == [("2023-11-14 22:13:20",)] * 3
 
 
+def test_a_whole_julian_day_is_noon(migration):
+    script = "CREATE TABLE t (at DATETIME); INSERT INTO t VALUES (julianday('2024-01-02 12:00'))"
+    migration.file(script, types={"at": "timestamp"})
+    assert migration.rows("SELECT at::text FROM t") == [("2024-01-02 12:00:00",)]
+
+
+def test_dates_that_sqlite_cannot_read_stay_text_unless_a_type_is_given(migration):
+    script = "CREATE TABLE t (a TIMESTAMP, b TIMESTAMP); INSERT INTO t VALUES ('2021/1/2', '2021/1/2')"
+    (reason,) = migration.file(script, types={"b": "timestamp"}).values()
+    assert "--type" in reason
+    assert migration.rows("SELECT a, b::text FROM t") == [("2021/1/2", "2021-01-02 00:00:00")]
+
+
+def test_the_report_names_the_option_for_a_django_duration(migration):
+    script = """CREATE TABLE django_migrations (id integer);
+        CREATE TABLE t (id bigint PRIMARY KEY, up bigint REFERENCES t, a bigint, b bigint);
+        INSERT INTO t VALUES (1, 1, 5, 90000001)"""
+    (reason,) = migration.file(script, types={"t.b": "interval"}).values()
+    assert "DurationField, Django needs --type t.a=interval" in reason
+    assert migration.rows("SELECT a, b::text FROM t") == [(5, "00:01:30.000001")]
+
+
+@pytest.mark.parametrize("source", ["file", "dump"])
+def test_a_table_named_like_the_storage_of_a_virtual_table_is_imported(migration, source):
+    getattr(migration, source)("""CREATE TABLE page_content (id, body); INSERT INTO page_content VALUES (1, 'a');
+        CREATE VIRTUAL TABLE page USING fts5(body, content=page_content); INSERT INTO page_config VALUES ('pgsz', 64);
+        CREATE VIRTUAL TABLE old USING fts4(body); CREATE VIRTUAL TABLE box USING rtree(id, a, b);""")
+    assert migration.rows("SELECT tablename FROM pg_tables WHERE schemaname = 'public'") == [("page_content",)]
+    assert migration.rows("TABLE page_content") == [(1, "a")]
+
+
 def test_a_bad_value_names_its_place(migration):
     with pytest.raises(exdbsql.DataError, match='table "t", row 2'):
         migration.file("CREATE TABLE t (v); INSERT INTO t VALUES (1), (1.5)", types={"v": "integer"})
