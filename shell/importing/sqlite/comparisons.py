@@ -9,7 +9,6 @@ from sqlglot import exp
 
 from exdbsql.shell.importing.sqlite.operands import (
     NUMBERS,
-    build,
     condition,
     is_nocase,
     kind,
@@ -17,11 +16,10 @@ from exdbsql.shell.importing.sqlite.operands import (
     plain_text,
     refusal,
     spelling,
-    type_of,
-    typed,
 )
 from exdbsql.shell.importing.sqlite.spellings import TIMES, spellings_of
 from exdbsql.shell.importing.translation.expressions import Node
+from exdbsql.shell.importing.translation.templates import build, typed
 
 DERIVED: Final = "derived"  # marks a view, and a column of a view or subquery, whose affinity is not known
 _NUMBER: Final = re.compile(r"\s*[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?\s*", re.IGNORECASE)
@@ -64,7 +62,8 @@ def case(node: Node) -> Node:
     else:
         _replace([branch.this for branch in branches], condition)
     results = [*(branch.args["true"] for branch in branches), node.args.get("default"), node.args.get("false")]
-    return typed(node, unify(node, [each for each in results if each]))
+    node.type = unify(node, [each for each in results if each])
+    return node
 
 
 def choice(node: Node) -> Node:
@@ -72,30 +71,31 @@ def choice(node: Node) -> Node:
     operands = [each for each in node.iter_expressions() if each.arg_key != "offset"]
     if isinstance(node, exp.Nullif) and any(map(is_nocase, operands)):
         raise refusal(node)
-    return typed(node, unify(node, operands))
+    node.type = unify(node, operands)
+    return node
 
 
-def unify(node: Node, operands: Sequence[Node]) -> str:
-    """Converts operands of `node` in place to one type, and returns that type."""
+def unify(node: Node, operands: Sequence[Node]) -> Node:
+    """Converts operands of `node` in place to one type, and returns that type, or None if all are NULL."""
     operands = [each for each in operands if kind(each) != "null"]
     values = [each for each in operands if not each.is_string]
     constants = [each for each in operands if each.is_string]
     kinds = set(map(kind, operands))
     if not operands:
-        return "unknown"
+        return None
     if kinds == {"text"}:
         _replace(operands, plain_text)
-        return "text"
+        return exp.DataType.build("text")
     alike = len({(kind(each), spelling(each)) for each in values}) == 1
     if alike and all(_is_spelled_like(values[0], each) for each in constants):
         _replace(constants, partial(_constant, kind(values[0])))
-        return type_of(values[0])
+        return values[0].type
     if kinds <= {"boolean", *NUMBERS}:
         _replace(operands, number)
-        return "bigint" if kinds <= {"boolean", "integer"} else "numeric"
+        return exp.DataType.build("bigint" if kinds <= {"boolean", "integer"} else "numeric")
     if kinds <= {"text", *TIMES}:
         _replace(operands, plain_text)
-        return "text"
+        return exp.DataType.build("text")
     raise refusal(node)
 
 
@@ -109,7 +109,7 @@ def _compare(node: Node, operands: Sequence[Node]) -> None:
         operands = _replace(operands, partial(_with_affinity, kind(column)))
     if column and is_nocase(column) and set(map(kind, operands)) <= {"text", "null"}:
         plain = [each for each in operands if not is_nocase(each) and not each.is_string]
-        _replace(plain, lambda each: build("CAST(a AS citext)", "citext", a=each))
+        _replace(plain, lambda each: build("CAST(a AS citext)", "text", a=each))
     else:
         unify(node, operands)
 

@@ -11,7 +11,15 @@ from sqlglot import exp
 
 from exdbsql.shell.importing.sqlite.database import Database
 from exdbsql.shell.importing.sqlite.operands import assigned, condition
-from exdbsql.shell.importing.sqlite.syntax import ForeignKey, elements, fold, quoted, split_at, unquoted
+from exdbsql.shell.importing.sqlite.syntax import (
+    ForeignKey,
+    elements,
+    fold,
+    quoted,
+    split_at,
+    unquoted,
+    with_decimal_integers,
+)
 from exdbsql.shell.importing.sqlite.tables import SourceColumn, SourceTable
 from exdbsql.shell.importing.steps import Definition, Omission
 from exdbsql.shell.importing.translation.expressions import Node, Translator, UntranslatableError
@@ -84,7 +92,7 @@ class TableWriter:
 
     def _expression(self, sql: str, finish: Callable[[Node], Node] = lambda node: node) -> str:
         """Translates an expression, and applies `finish` to its root."""
-        root = self.translator.parse(f"({sql}\n)")
+        root = self.translator.parse(f"({with_decimal_integers(sql)}\n)")
         root.meta["root"] = True
         for reference in list(root.find_all(exp.Column)):
             # To SQLite, a word in double quotes is a string if no column has that name.

@@ -1,13 +1,12 @@
 """Converts operands as SQLite does implicitly. It has no booleans, and its dates are text."""
 
-from functools import cache
 from typing import Final
 
-import sqlglot
 from sqlglot import exp
 
 from exdbsql.shell.importing.sqlite.spellings import MIXED, OPAQUE, TIMES, kind_of_type
 from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError
+from exdbsql.shell.importing.translation.templates import build
 
 # A "decimal" is an integer in some rows of SQLite, and a floating-point number in others.
 NUMBERS: Final = ("integer", "decimal", "real")
@@ -38,26 +37,6 @@ def is_nocase(node: Node) -> bool:
     return type_of(node) == "citext"
 
 
-def typed(node: Node, type_name: str) -> Node:
-    """Sets the type of a node."""
-    node.type = exp.DataType.build(type_name, dialect="postgres", udt=True)
-    return node
-
-
-@cache
-def _parsed(template: str) -> Node:
-    return sqlglot.parse_one(template, read="postgres")
-
-
-def build(template: str, type_name: str, **operands: Node) -> Node:
-    """Returns an expression of the target's dialect, with the operands in place of the columns of their names."""
-    tree = _parsed(template).copy()
-    for place in list(tree.find_all(exp.Column)):
-        operand = operands[place.name].copy()
-        place.replace(exp.Paren(this=operand) if isinstance(operand, exp.Binary) else operand)
-    return typed(tree, type_name)
-
-
 def refusal(node: Node) -> UntranslatableError:
     """Returns the error for a construct that could give other answers in the target."""
     return UntranslatableError(f"{node.sql()[:60]} has no translation with the same meaning")
@@ -79,7 +58,7 @@ def condition(node: Node) -> Node:
     _require_standard(node)
     if node.is_string:
         raise refusal(node)
-    return build("(a <> 0)", "boolean", a=node) if kind(node) in NUMBERS else node
+    return build("a <> 0", "boolean", a=node) if kind(node) in NUMBERS else node
 
 
 def number(node: Node) -> Node:

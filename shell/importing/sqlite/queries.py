@@ -5,7 +5,7 @@ from collections.abc import Container
 from sqlglot import exp
 
 from exdbsql.shell.importing.sqlite.comparisons import DERIVED, outputs, unify
-from exdbsql.shell.importing.sqlite.operands import is_nocase, refusal, require_comparable, typed
+from exdbsql.shell.importing.sqlite.operands import is_nocase, refusal, require_comparable
 from exdbsql.shell.importing.sqlite.syntax import fold
 from exdbsql.shell.importing.translation.expressions import Node
 
@@ -83,8 +83,8 @@ def compound(node: Node) -> Node:
         if not all(map(is_nocase, operands := outputs(node, position))):
             if is_nocase(operands[0]):
                 raise refusal(node)
-            type_name = unify(node, operands)
-            typed(outputs(node, position)[0], type_name)
+            common = unify(node, operands)
+            outputs(node, position)[0].type = common
         if node.args.get("distinct"):
             require_comparable(outputs(node, position)[0])
     if isinstance(node, exp.Intersect) and isinstance(node.this, exp.SetOperation):

@@ -13,7 +13,6 @@ from sqlglot import exp
 from exdbsql.shell.importing.sqlite import queries
 from exdbsql.shell.importing.sqlite.comparisons import case, choice, comparison
 from exdbsql.shell.importing.sqlite.operands import (
-    build,
     condition,
     floating,
     kind,
@@ -22,11 +21,11 @@ from exdbsql.shell.importing.sqlite.operands import (
     refusal,
     require_comparable,
     text,
-    typed,
 )
 from exdbsql.shell.importing.sqlite.spellings import kind_of_type
 from exdbsql.shell.importing.sqlite.times import rewrite_time
 from exdbsql.shell.importing.translation.expressions import Node
+from exdbsql.shell.importing.translation.templates import build, typed
 
 # These pass their operands on without comparing them, or have a rule that checks them.
 _ANY_SPELLING: Final = (exp.Alias, exp.Paren, exp.Count, exp.Is, exp.Anonymous, exp.TsOrDsToTimestamp)
@@ -78,6 +77,8 @@ def _is(node: Node) -> Node:
 
 
 def _arithmetic(node: Node) -> Node:
+    if isinstance(node.parent, exp.DPipe):  # SQLite applies || first, but sqlglot can parse it the other way.
+        raise refusal(node.parent)
     _convert(node, number)
     kinds = {kind(node.this), kind(node.expression)}
     result = "double precision" if "real" in kinds else "numeric" if "decimal" in kinds else "bigint"
@@ -139,7 +140,7 @@ def _glob(node: Node) -> Node:
     if not node.expression.is_string or "[" in parts:
         raise refusal(node)
     pattern = "".join({"*": ".*", "?": "."}.get(part, part if part[1:] else re.escape(part)) for part in parts)
-    return build("(CAST(a AS text) ~ b)", "boolean", a=text(node.this), b=exp.Literal.string(f"^{pattern}$"))
+    return build("CAST(a AS text) ~ b", "boolean", a=text(node.this), b=exp.Literal.string(f"^{pattern}$"))
 
 
 def _cast(node: Node) -> Node:
@@ -172,13 +173,6 @@ def _on_text(node: Node, result: str, *keys: str) -> Node:
     return typed(_convert(node, plain_text, *keys), result)
 
 
-def _concatenation(node: Node) -> Node:
-    """SQLite applies || before arithmetic, but some versions of sqlglot parse it the other way."""
-    if any(isinstance(each, exp.Binary) and not isinstance(each, exp.DPipe) for each in node.iter_expressions()):
-        raise refusal(node)
-    return _on_text(node, "text")
-
-
 def _group_concat(node: Node) -> Node:
     if isinstance(node.this, exp.Distinct | exp.Order):
         raise refusal(node)
@@ -186,8 +180,6 @@ def _group_concat(node: Node) -> Node:
 
 
 def _hexadecimal(node: Node) -> Node:
-    if node.args.get("is_integer"):
-        return typed(exp.Literal.number(int.from_bytes(int(node.name, 16).to_bytes(8), signed=True)), "bigint")
     return build("CAST(a AS bytea)", "bytea", a=exp.Literal.string("\\x" + node.name))
 
 
@@ -203,7 +195,7 @@ def _limit(node: Node) -> Node:
 
 def _other_function(node: Node) -> Node:
     if node.name.lower() == "json_valid" and [kind(each) for each in node.expressions] == ["json"]:
-        return build("(a IS NOT NULL OR NULL)", "boolean", a=node.expressions[0])
+        return build("a IS NOT NULL OR NULL", "boolean", a=node.expressions[0])
     raise refusal(node)
 
 
@@ -232,8 +224,7 @@ _RULES: Final[Mapping[tuple[type, ...], Callable[[Node], Node]]] = {
     (exp.Escape,): _escape,
     (exp.Glob,): _glob,
     (exp.Lower, exp.Upper): lambda node: _ascii_case(node.this, upper=isinstance(node, exp.Upper)),
-    (exp.DPipe,): _concatenation,
-    (exp.Trim, exp.Replace): lambda node: _on_text(node, "text"),
+    (exp.DPipe, exp.Trim, exp.Replace): lambda node: _on_text(node, "text"),
     (exp.StrPosition,): lambda node: _on_text(node, "bigint", "this", "substr"),
     (exp.Length,): lambda node: typed(node, "bigint") if kind(node.this) == "blob" else _on_text(node, "bigint"),
     (exp.Substring,): _substring,

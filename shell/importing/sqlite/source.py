@@ -15,7 +15,7 @@ from exdbsql.shell.importing.sqlite.dump import restore
 from exdbsql.shell.importing.sqlite.queries import prepared
 from exdbsql.shell.importing.sqlite.rewrites import rewrite
 from exdbsql.shell.importing.sqlite.rows import read_rows
-from exdbsql.shell.importing.sqlite.syntax import fold, quoted, split_at
+from exdbsql.shell.importing.sqlite.syntax import fold, quoted, split_at, with_decimal_integers
 from exdbsql.shell.importing.sqlite.tables import SourceTable, describe_tables, next_rowid
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Options, Plan, Table
 from exdbsql.shell.importing.translation.expressions import Translator, UntranslatableError
@@ -107,7 +107,7 @@ def _views(
         subject = f'view "{name}"'
         try:
             columns = [column for (column,) in database.rows("SELECT name FROM pragma_table_info(?)", name)]
-            query = prepared(translator.parse(split_at(sql, "AS")[1]), folded)
+            query = prepared(translator.parse(with_decimal_integers(split_at(sql, "AS")[1])), folded)
         except (sqlite3.OperationalError, UntranslatableError) as error:
             yield Omission(subject, str(error))
         else:

@@ -85,6 +85,17 @@ def split_at(sql: str, *keywords: str) -> tuple[str, str]:
     return (sql[: found.start], sql[found.end :]) if found else (sql, "")
 
 
+def with_decimal_integers(sql: str) -> str:
+    """Replaces constants such as 0x1F, which older versions of sqlglot read as blobs."""
+
+    def decimal(match: re.Match[str]) -> str:
+        if not re.fullmatch("0x[0-9a-f]{1,16}", match[0], re.IGNORECASE):
+            return match[0]
+        return f" {int.from_bytes(int(match[0], 16).to_bytes(8), signed=True)}"
+
+    return _TOKEN.sub(decimal, sql)
+
+
 def table_clauses(sql: str) -> Clauses:
     """Returns the clauses of a CREATE TABLE statement."""
     clauses = Clauses()

@@ -5,9 +5,10 @@ from typing import Final
 
 from sqlglot import exp
 
-from exdbsql.shell.importing.sqlite.operands import build, kind, refusal, spelling, text
+from exdbsql.shell.importing.sqlite.operands import kind, refusal, spelling, text
 from exdbsql.shell.importing.sqlite.spellings import OPAQUE
 from exdbsql.shell.importing.translation.expressions import Node
+from exdbsql.shell.importing.translation.templates import build
 
 _FORMATS: Final = {"date": "%Y-%m-%d", "time": "%H:%M:%S", "datetime": "%Y-%m-%d %H:%M:%S", "unixepoch": "%s"}
 _KEYWORDS: Final = {"currentdate": "date", "currenttime": "time", "currenttimestamp": "datetime"}

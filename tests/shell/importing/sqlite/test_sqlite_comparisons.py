@@ -52,6 +52,7 @@ LISTED = [
     "SELECT anything = '10' FROM t",
     "SELECT coalesce(r, 1) / 2 FROM t",
     "SELECT x / 2 FROM (SELECT id AS x FROM t UNION ALL SELECT r FROM t)",
+    "SELECT s || id / 2 FROM t",
     "SELECT s || id + 1 FROM t",
     "SELECT s FROM t ORDER BY 1 COLLATE NOCASE",
 ]
