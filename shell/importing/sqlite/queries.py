@@ -64,8 +64,8 @@ def _source(reference: Node) -> Node | None:
         table = table or next((each for each in sources if each.alias_or_name == reference.table), None)
         if isinstance(table, exp.Subquery):
             return table
-        for cte in scope.ctes if table and isinstance(scope, exp.Query) else ():
-            if cte.alias == table.name:
+        for cte in scope.ctes if isinstance(scope, exp.Query) else ():
+            if table and cte.alias == table.name:
                 return cte
     return table
 

@@ -2,8 +2,9 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
-from operator import call
-from typing import Final
+from operator import call, getitem
+from types import NoneType
+from typing import Any, Final
 
 from exdbsql.shell.importing.copy_text import encode_lines, escape, field
 from exdbsql.shell.importing.sqlite.database import Database, reporting
@@ -18,45 +19,40 @@ _LEAST_MILLISECONDS: Final = 10**11  # the year 1973, or 5138 if it were seconds
 
 def read_rows(database: Database, table: str, columns: Sequence[str], types: Sequence[str]) -> Iterator[Chunk]:
     """Yields the rows in the order of their storage."""
-    encoders = [_encoder(name) for name in types]
+    encoders = [_encoders(name) for name in types]
     with reporting(f'{database.path}, table "{table}"'):
         rows = database.connection.execute(f"SELECT {', '.join(map(quoted, columns))} FROM {quoted(table)} NOT INDEXED")
-        yield from encode_lines("\t".join(map(call, encoders, row)) for row in rows)
+        yield from encode_lines("\t".join(map(call, map(getitem, encoders, map(type, row)), row)) for row in rows)
 
 
-def _encoder(type_name: str) -> Callable[[object], str]:
+def _encoders(type_name: str) -> dict[type, Callable[[Any], str]]:
+    """Returns the encoder of each storage class for a column of this type."""
+    encoders: dict[type, Callable[[Any], str]] = {NoneType: field, int: repr, float: repr, str: escape, bytes: _text}
     if type_name.startswith("timestamp") or type_name == "date":
-        return _moment
-    if type_name in ("smallint", "integer", "bigint", "boolean"):
-        return _integer
-    return {"bytea": _bytes, "interval": _interval}.get(type_name, _text)
+        encoders.update({int: _moment, float: _moment})
+    elif type_name in ("smallint", "integer", "bigint", "boolean"):
+        encoders.update({float: _integer, bytes: field})
+    elif type_name == "bytea":
+        encoders.update({int: _bytes, float: _bytes, str: _bytes, bytes: field})
+    elif type_name == "interval":
+        encoders[int] = "{} microseconds".format  # as Django stores a duration
+    return encoders
 
 
-def _text(value: object) -> str:
-    if isinstance(value, str):
-        return escape(value)
-    return field(value.decode(errors="surrogateescape") if isinstance(value, bytes) else value)
+def _text(value: bytes) -> str:
+    return escape(value.decode(errors="surrogateescape"))
 
 
-def _integer(value: object) -> str:
-    if isinstance(value, int):
-        return str(value)
-    return field(int(value) if isinstance(value, float) and value.is_integer() else value)
+def _integer(value: float) -> str:
+    return repr(int(value) if value.is_integer() else value)
 
 
-def _bytes(value: object) -> str:
-    return field(value if value is None or isinstance(value, bytes) else str(value).encode(errors="surrogateescape"))
+def _bytes(value: str | float) -> str:
+    return field(str(value).encode(errors="surrogateescape"))
 
 
-def _interval(value: object) -> str:
-    """Django stores a duration as microseconds."""
-    return f"{value} microseconds" if isinstance(value, int) else field(value)
-
-
-def _moment(value: object) -> str:
+def _moment(value: float) -> str:
     """A number is a Julian day, or Unix time in seconds or milliseconds. SQLite can store noon as an integer."""
-    if not isinstance(value, int | float):
-        return _text(value)
     if _FIRST_JULIAN_DAY <= value < _LAST_JULIAN_DAY:
         return str(_EPOCH + timedelta(milliseconds=round((value - _EPOCH_JULIAN_DAY) * 86_400_000)))
     try:
