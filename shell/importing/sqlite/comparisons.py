@@ -1,7 +1,7 @@
 """Gives a common type to the operands of a comparison, and to the alternatives of CASE, coalesce() and UNION."""
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from functools import partial
 from typing import Final
 
@@ -18,13 +18,21 @@ from exdbsql.shell.importing.sqlite.operands import (
     spelling,
 )
 from exdbsql.shell.importing.sqlite.spellings import TIMES, spellings_of
+from exdbsql.shell.importing.sqlite.syntax import fold
 from exdbsql.shell.importing.translation.expressions import Node
 from exdbsql.shell.importing.translation.templates import build, typed
 
-DERIVED: Final = "derived"  # marks a view, and a column of a view or subquery, whose affinity is not known
+NO_AFFINITY: Final = "no affinity"
+"""Marks a view or a column that SQLite may compare with a constant without converting it to the column's type."""
 _NUMBER: Final = re.compile(r"\s*[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?\s*", re.IGNORECASE)
 _DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 _DIGIT_FORMAT: Final = re.compile(r"(%.|\.)+")
+
+
+def mark_untyped(tree: Node, names: Container[str]) -> None:
+    """Marks the references to columns with these folded names."""
+    for reference in tree.find_all(exp.Column):
+        reference.meta[NO_AFFINITY] = fold(reference.name) in names
 
 
 def outputs(query: Node, position: int) -> list[Node]:
@@ -105,7 +113,7 @@ def _compare(node: Node, operands: Sequence[Node]) -> None:
     column = next((each for each in deciding if isinstance(each.unnest(), exp.Column)), None)
     if column and kind(column) in TIMES and any(map(_is_numeric_text, operands)):
         raise refusal(node)  # Beside a date, SQLite reads '2024' as a number, which is less than any text.
-    if column and not column.unnest().meta.get(DERIVED):
+    if column and not column.unnest().meta.get(NO_AFFINITY):
         operands = _replace(operands, partial(_with_affinity, kind(column)))
     if column and is_nocase(column) and set(map(kind, operands)) <= {"text", "null"}:
         plain = [each for each in operands if not is_nocase(each) and not each.is_string]

@@ -9,16 +9,17 @@ from typing import Any, Final
 
 from sqlglot import exp
 
+from exdbsql.shell.importing.sqlite.comparisons import mark_untyped
 from exdbsql.shell.importing.sqlite.database import Database
 from exdbsql.shell.importing.sqlite.operands import assigned, condition
 from exdbsql.shell.importing.sqlite.syntax import (
     ForeignKey,
     elements,
     fold,
+    normalized,
     quoted,
     split_at,
     unquoted,
-    with_decimal_integers,
 )
 from exdbsql.shell.importing.sqlite.tables import SourceColumn, SourceTable
 from exdbsql.shell.importing.steps import Definition, Omission
@@ -92,8 +93,9 @@ class TableWriter:
 
     def _expression(self, sql: str, finish: Callable[[Node], Node] = lambda node: node) -> str:
         """Translates an expression, and applies `finish` to its root."""
-        root = self.translator.parse(f"({with_decimal_integers(sql)}\n)")
+        root = self.translator.parse(f"({normalized(sql)}\n)")
         root.meta["root"] = True
+        mark_untyped(root, self.table.untyped)
         for reference in list(root.find_all(exp.Column)):
             # To SQLite, a word in double quotes is a string if no column has that name.
             if reference.this.args.get("quoted") and fold(reference.name) not in self.table.columns:

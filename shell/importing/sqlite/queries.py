@@ -4,7 +4,7 @@ from collections.abc import Container
 
 from sqlglot import exp
 
-from exdbsql.shell.importing.sqlite.comparisons import DERIVED, outputs, unify
+from exdbsql.shell.importing.sqlite.comparisons import NO_AFFINITY, outputs, unify
 from exdbsql.shell.importing.sqlite.operands import is_nocase, refusal, require_comparable
 from exdbsql.shell.importing.sqlite.syntax import fold
 from exdbsql.shell.importing.translation.expressions import Node
@@ -13,7 +13,7 @@ from exdbsql.shell.importing.translation.expressions import Node
 def prepared(tree: Node, views: Container[str]) -> Node:
     """Prepares a parsed query for translation. `views` has the folded names of all views."""
     for table in tree.find_all(exp.Table):
-        table.meta[DERIVED] = fold(table.name) in views
+        table.meta[NO_AFFINITY] = fold(table.name) in views
     for query in list(tree.find_all(exp.Select)):
         _rename_duplicates(query)
     _keep_positions(tree)
@@ -47,7 +47,8 @@ def ordered(node: Node) -> Node:
 def column(node: Node) -> Node:
     """Gives a reference to the output of a query the type that this output has after its rewrite."""
     source = _source(node) if node.table else node.find_ancestor(exp.Select, exp.SetOperation)
-    node.meta[DERIVED] = source is not None and source.meta.get(DERIVED, True)
+    if source is not None and source.meta.get(NO_AFFINITY, True):
+        node.meta[NO_AFFINITY] = True
     query = source.this if isinstance(source, exp.CTE) else source
     if source and isinstance(query, exp.Query):
         names = source.alias_column_names or query.named_selects

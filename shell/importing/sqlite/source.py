@@ -9,13 +9,14 @@ from typing import Final
 
 from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.sqlite.column_types import define_conditions
+from exdbsql.shell.importing.sqlite.comparisons import mark_untyped
 from exdbsql.shell.importing.sqlite.database import Database, open_file, reporting
 from exdbsql.shell.importing.sqlite.definitions import TableWriter
 from exdbsql.shell.importing.sqlite.dump import restore
 from exdbsql.shell.importing.sqlite.queries import prepared
 from exdbsql.shell.importing.sqlite.rewrites import rewrite
 from exdbsql.shell.importing.sqlite.rows import read_rows
-from exdbsql.shell.importing.sqlite.syntax import fold, quoted, split_at, with_decimal_integers
+from exdbsql.shell.importing.sqlite.syntax import fold, normalized, quoted, split_at
 from exdbsql.shell.importing.sqlite.tables import SourceTable, describe_tables, next_rowid
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Options, Plan, Table
 from exdbsql.shell.importing.translation.expressions import Translator, UntranslatableError
@@ -49,7 +50,8 @@ def _plan(database: Database, options: Options, encoding: str) -> Plan:
     tables = {fold(table.source_name): table for table in describe_tables(database, names, options)}
     _check_type_options(database, list(tables.values()), options)
     translator = Translator("sqlite", rewrite, {table.source_name: table.relation for table in tables.values()})
-    views = list(_views(database, translator, names, options))
+    untyped = {name for table in tables.values() for name in table.untyped}
+    views = list(_views(database, translator, names, untyped, options))
     writers = [TableWriter(database, table, translator, names) for table in tables.values()]
     uses_citext = any(column.type == "citext" for table in tables.values() for column in table.columns.values())
     plan = Plan(
@@ -98,7 +100,7 @@ def _table(writer: TableWriter) -> Table:
 
 
 def _views(
-    database: Database, translator: Translator, names: Namespace, options: Options
+    database: Database, translator: Translator, names: Namespace, untyped: set[str], options: Options
 ) -> Iterator[Definition | Omission]:
     views = []
     statements = database.objects("view")
@@ -107,10 +109,11 @@ def _views(
         subject = f'view "{name}"'
         try:
             columns = [column for (column,) in database.rows("SELECT name FROM pragma_table_info(?)", name)]
-            query = prepared(translator.parse(with_decimal_integers(split_at(sql, "AS")[1])), folded)
+            query = prepared(translator.parse(normalized(split_at(sql, "AS")[1])), folded)
         except (sqlite3.OperationalError, UntranslatableError) as error:
             yield Omission(subject, str(error))
         else:
+            mark_untyped(query, untyped)
             views.append(View(name, Name(None, names.add(name, subject)), query, columns))
     yield from translate_views(views, translator, keep_case=options.keep_case)
 
@@ -120,3 +123,5 @@ def _unsupported(database: Database) -> Iterator[Omission]:
         yield Omission(f'virtual table "{name}"', "virtual tables and their rows are not imported")
     for name in database.objects("trigger"):
         yield Omission(f'trigger "{name}"', "triggers are not translated")
+    if version := database.value("PRAGMA user_version"):
+        yield Omission(f"PRAGMA user_version = {version}", "the target has no such setting; keep it in a table")

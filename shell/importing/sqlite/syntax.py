@@ -7,13 +7,14 @@ expressions, because one clause that it does not know would otherwise cost the w
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import groupby
+from itertools import groupby, pairwise
 from typing import Final, NamedTuple
 
 _TOKEN: Final = re.compile(
     r"""--[^\n]*|/\*.*?(?:\*/|\Z)|((?:'[^']*')+|(?:"[^"]*")+|(?:`[^`]*`)+|\[[^\]]*\]|(?:[\w$]|[^\0-\x7f])+|\S)""",
     re.DOTALL,
 )
+_AFFINITIES: Final = {"INTEGER": "INT", "TEXT": "CHAR|CLOB|TEXT", "BLOB": "BLOB|^$", "REAL": "REAL|FLOA|DOUB"}
 _TABLE_CONSTRAINTS: Final = ("CONSTRAINT", "PRIMARY", "UNIQUE", "CHECK", "FOREIGN")
 
 
@@ -85,7 +86,29 @@ def split_at(sql: str, *keywords: str) -> tuple[str, str]:
     return (sql[: found.start], sql[found.end :]) if found else (sql, "")
 
 
-def with_decimal_integers(sql: str) -> str:
+def affinity(declaration: str) -> str:
+    """Returns the storage class to which SQLite converts the values of a declared type."""
+    return next((name for name, pattern in _AFFINITIES.items() if re.search(pattern, declaration.upper())), "NUMERIC")
+
+
+def normalized(sql: str) -> str:
+    """Respells what sqlglot would read differently than SQLite."""
+    return _with_cast_affinities(_with_decimal_integers(sql))
+
+
+def _with_cast_affinities(sql: str) -> str:
+    """Replaces the type of each CAST by its affinity. To SQLite, STRING is a numeric type."""
+    for before, token in reversed(list(pairwise([Token("", 0, 0), *tokens(sql)]))):
+        if token.text[0] == "(":
+            inner = _with_cast_affinities(token.text[1:-1])
+            if before.text.upper() == "CAST":
+                value, declaration = split_at(inner, "AS")
+                inner = f"{value}AS {affinity(declaration)}"
+            sql = f"{sql[: token.start]}({inner}){sql[token.end :]}"
+    return sql
+
+
+def _with_decimal_integers(sql: str) -> str:
     """Replaces constants such as 0x1F, which older versions of sqlglot read as blobs."""
 
     def decimal(match: re.Match[str]) -> str:

@@ -8,7 +8,7 @@ from typing import Final
 from exdbsql.shell.importing.sqlite.column_types import Candidate, choose_types, declared_candidates
 from exdbsql.shell.importing.sqlite.database import Database
 from exdbsql.shell.importing.sqlite.spellings import operand_type
-from exdbsql.shell.importing.sqlite.syntax import Clauses, elements, fold, quoted, split_at, table_clauses
+from exdbsql.shell.importing.sqlite.syntax import Clauses, affinity, elements, fold, quoted, split_at, table_clauses
 from exdbsql.shell.importing.steps import Name, Omission, Options
 from exdbsql.shell.importing.translation.expressions import Column, Relation
 from exdbsql.shell.importing.translation.names import SYSTEM_COLUMNS, Namespace
@@ -45,6 +45,11 @@ class SourceTable:
     def key(self) -> list[SourceColumn]:
         """The columns of the primary key."""
         return sorted((each for each in self.columns.values() if each.key_position), key=lambda each: each.key_position)
+
+    @property
+    def untyped(self) -> set[str]:
+        """The folded names of the columns whose values SQLite does not convert."""
+        return {name for name, each in self.columns.items() if affinity(each.declaration) == "BLOB"}
 
     @property
     def relation(self) -> Relation:

@@ -54,6 +54,7 @@ LISTED = [
     "SELECT x / 2 FROM (SELECT id AS x FROM t UNION ALL SELECT r FROM t)",
     "SELECT s || id / 2 FROM t",
     "SELECT s || id + 1 FROM t",
+    "SELECT upper(CAST((s) AS STRING)) FROM t",
     "SELECT s FROM t ORDER BY 1 COLLATE NOCASE",
 ]
 
@@ -74,6 +75,17 @@ def test_views_answer_as_in_sqlite_in_any_time_zone(migration):
 
 def test_views_that_could_answer_differently_are_listed(migration):
     assert list(listed_views(migration, LISTED)) == LISTED
+
+
+def test_an_untyped_column_does_not_convert_a_constant(migration):
+    omissions = migration.file("""
+        CREATE TABLE t (n CHECK (n <> '1'), s);
+        INSERT INTO t VALUES (1, '1');
+        CREATE VIEW same AS SELECT n FROM t WHERE n = 1 AND s = '1';
+        CREATE VIEW as_text AS SELECT n FROM t WHERE N = '1';
+        CREATE VIEW as_number AS SELECT n FROM t WHERE t.s IN (1, 2)""")
+    assert list(omissions) == ["check (n <> '1') of table \"t\"", 'view "as_text"', 'view "as_number"']
+    assert migration.rows("TABLE same") == [(1,)]
 
 
 def test_checks_indexes_and_generated_columns_keep_their_meaning(migration):

@@ -92,9 +92,10 @@ def test_what_is_not_translated_is_listed(migration):
         INSERT INTO t VALUES (NULL, 'a', '', NULL);
         CREATE VIRTUAL TABLE words USING fts5(body);
         CREATE TRIGGER log AFTER INSERT ON t BEGIN SELECT 1; END;
+        PRAGMA user_version = 7;
         CREATE VIEW broken AS SELECT * FROM missing;""")
     parts = ["primary key", 'column "h"', 'column "l"', 'default of column "l"', "foreign key (up)", "foreign key (x)"]
-    others = {'table "t"', 'virtual table "words"', 'trigger "log"', 'view "broken"'}
+    others = {'table "t"', 'virtual table "words"', 'trigger "log"', 'view "broken"', "PRAGMA user_version = 7"}
     assert set(omissions) == {f'{part} of table "t"' for part in parts} | others
     assert migration.rows("SELECT h FROM t") == [("61",)]
     assert migration.rows("SELECT convalidated FROM pg_constraint WHERE contype = 'f'") == [(False,)]
