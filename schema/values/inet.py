@@ -1,11 +1,10 @@
 """`Inet`, the Python class of inet and cidr values (PostgreSQL's manual, section 8.9)."""
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import total_ordering
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6Interface, IPv6Network
 from typing import Final
 
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import DataError
 
 ADDRESS_CLASSES: Final = (IPv4Address, IPv6Address, IPv4Network, IPv6Network)
@@ -15,7 +14,7 @@ _WIDTH_BY_FAMILY: Final = {2: 32, 3: 128}
 
 
 @total_ordering
-@lazy_dataclass(frozen=True, repr=False)
+@dataclass(frozen=True, slots=True, repr=False)
 class Inet:
     """An IP address with a netmask. ``str`` gives PostgreSQL's output, which ``ipaddress.ip_interface`` accepts.
 

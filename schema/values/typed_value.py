@@ -1,8 +1,7 @@
 """The base class of the values of the types in :mod:`exdbsql.extensions`."""
 
+from dataclasses import dataclass
 from typing import Any
-
-from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 
 class TypedValue:
@@ -42,7 +41,7 @@ class TypedValue:
         return str(self)
 
 
-@lazy_dataclass(frozen=True)
+@dataclass(frozen=True, slots=True)
 class CanonicalText(TypedValue):
     """A value of a type without an order, which is fully described by its text."""
 

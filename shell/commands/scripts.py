@@ -138,8 +138,8 @@ def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
 
 def _skip_copy_data(text: str, lines: Lines) -> None:
     """Skip the rows of a COPY FROM STDIN that never started, because they must not run as commands."""
-    keywords = [word.upper for word in words(text)]
-    if "COPY" in keywords and ("FROM", "STDIN") in pairwise(keywords):
+    pairs = set(pairwise([";", *(word.upper for word in words(text))]))
+    if pairs & {(";", "COPY"), ("\\", "COPY")} and ("FROM", "STDIN") in pairs:
         for line in lines:
             if line.rstrip("\r\n") == END_OF_DATA:
                 break

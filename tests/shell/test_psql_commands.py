@@ -62,6 +62,13 @@ def test_the_rows_of_a_copy_that_does_not_run_are_skipped(tmp_path, condition, c
     assert not (tmp_path / "ran").exists()
 
 
+@pytest.mark.parametrize(
+    "line", [r"\echo we copy rows from stdin", "SELECT 1 AS copy FROM stdin;", "\\copy t from stdin\nit's\n\\."]
+)
+def test_only_a_copy_has_rows_to_skip(line):
+    assert run(f"\\if false\n{line}\n\\endif\n\\echo end").stdout == "end\n"
+
+
 def test_the_definition_of_a_view_keeps_its_options():
     table = "CREATE TABLE t (n int);"
     shown = run(
