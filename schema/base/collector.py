@@ -1,4 +1,4 @@
-"""Keeps the full garbage collections of a server short. An embedded database only pauses them while it is imported.
+"""Keeps the full garbage collections of a server short. It also pauses collections while the engine is imported.
 
 A full collection stops all threads while it visits the imported modules and every entry of the large indexes. A thread
 of the server therefore runs the full collections, and freezes what has survived a slow one (`gc.freeze`). Later ones
@@ -92,8 +92,8 @@ def collect_all() -> None:
 def paused_collections() -> Iterator[None]:
     """Suspend automatic collections while modules are imported. Their objects survive, so collections free little.
 
-    Freezing and unfreezing then moves the new objects to the oldest generation without visiting them. That step is
-    skipped if the program has frozen objects of its own.
+    Freezing and unfreezing then moves all young objects, also the program's, to the oldest generation without visiting
+    them. That step is skipped if objects are already frozen, as some always are in Python 3.12.
     """
     if not gc.isenabled():  # The program or another thread has disabled them, and decides when they resume.
         yield
