@@ -23,7 +23,7 @@ def refuse_existing(target: Target, objects: Sequence[SchemaObject]) -> None:
         raise ProgrammingError(
             f"the target already has {', '.join(found[:5])}{more}",
             sqlstate=states.DUPLICATE_TABLE,
-            hint="Use --replace to replace them, --data-only to fill empty tables, or --append to add rows.",
+            hint="Use --replace to overwrite, --data-only to fill empty tables, or --append to add rows.",
         )
 
 
@@ -42,7 +42,8 @@ def drop_existing(target: Target, objects: Sequence[SchemaObject]) -> None:
         refused = {sql: error for sql in pending if (error := target.attempt(sql)) is not None}
         if len(refused) == len(pending):
             error = refused[pending[0]]
-            error.hint = "--replace drops only what the source has. With --data-only it replaces only the rows."
+            if error.sqlstate == states.DEPENDENT_OBJECTS_STILL_EXIST:
+                error.hint = "--replace drops only what the source has. With --data-only it replaces only the rows."
             raise error
         pending = list(refused)
 

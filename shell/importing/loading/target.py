@@ -80,7 +80,11 @@ class Target:
         error = self.attempt(definition.sql)
         if error is None or error.sqlstate == states.DUPLICATE_SCHEMA:
             return
-        if error.sqlstate == states.UNDEFINED_OBJECT and error.message.startswith("role ") and _names_role(definition):
+        if (
+            error.sqlstate == states.UNDEFINED_OBJECT
+            and error.message.startswith("role ")
+            and _names_role(definition.sql)
+        ):
             self.omissions.append(Omission("owners and grants", error.message))
             return
         reason = error.message + (f" ({error.detail.rstrip('.')})" if error.detail else "")
@@ -125,13 +129,14 @@ class Target:
         result = self._connection.session.execute(sql)
         for notice in result.notices:
             if notice.startswith("WARNING:"):
-                self.omissions.append(Omission("warning", notice.removeprefix("WARNING:").strip().partition("\n")[0]))
+                subject = "owners and grants" if _names_role(sql) else "warning"
+                self.omissions.append(Omission(subject, notice.removeprefix("WARNING:").strip().partition("\n")[0]))
         return result.rowcount
 
 
-def _names_role(definition: Definition) -> bool:
+def _names_role(sql: str) -> bool:
     """Whether the statement sets an owner or grants. A dump has one for each object, so they share an omission."""
-    return re.match(r"GRANT |ALTER .* OWNER TO ", definition.sql) is not None
+    return re.match(r"GRANT |ALTER .* OWNER TO ", sql) is not None
 
 
 def _locate(error: Error, table: Table) -> None:
