@@ -26,7 +26,7 @@ def connect(target: str | Path | None = None, *, plain_values: bool = False) -> 
     Args:
         target: None or "" creates an in-memory database that closes with the connection. ``exdb://host:port/`` connects
             to a server, and ``exdb://h1:p1,h2:p2/`` to the first that responds; :mod:`exdbsql.client.options` lists the
-            URL options. A ``postgresql://`` URL of an exdbsql server is read as libpq reads it.
+            URL options. A ``postgresql://`` URL of an exdbsql server takes missing parts from libpq's variables.
             ``exdb:///NAME`` connects to a database opened with ``is_shm=True``. A directory path opens a
             durable database (:mod:`exdbsql.database.folders`).
         plain_values: return dict, list, str and timedelta in place of the database's own classes.

@@ -35,7 +35,9 @@ def log_in(wire: WireSocket, address: Address | SharedName, target: Target, opti
     def hello(*, tls: bool) -> list[Any]:
         if tls and options.requires_tls:
             return login_messages.hello(CLIENT, None, None, tls=True, has_password=False)
-        return login_messages.hello(CLIENT, target.database, target.user, tls=tls, has_password=bool(password))
+        return login_messages.hello(
+            CLIENT, target.database, target.user, tls=tls, has_password=bool(password), settings=options.settings
+        )
 
     if isinstance(address, SharedName) or options.sslmode == "disable":
         reply = _ask(wire, hello(tls=False))
@@ -46,10 +48,12 @@ def log_in(wire: WireSocket, address: Address | SharedName, target: Target, opti
         raise OperationalError(
             f"the node at {address} does not offer TLS, but sslmode is {options.sslmode}",
             sqlstate=states.CANNOT_CONNECT,
-            hint="Set ssl_cert_file and ssl_key_file under [sql] in the node's configuration.",
+            hint="Set ssl_cert_file and ssl_key_file under [sql] in the node's configuration. "
+            "sslrootcert, or PGSSLROOTCERT with a postgresql:// URL, makes verify-full the default.",
         )
     if reply == login_messages.AUTHENTICATE:
-        if target.scheme in LIBPQ_SCHEMES:  # as in libpq, it is used only on request: it may be another server's
+        if target.scheme in LIBPQ_SCHEMES:
+            # PGPASSWORD may belong to another server, so it is read only when this one asks for a password.
             password = password or os.environ.get("PGPASSWORD")
         if not password:
             raise PasswordRequiredError(
@@ -61,7 +65,14 @@ def log_in(wire: WireSocket, address: Address | SharedName, target: Target, opti
         challenge = login_messages.check_sasl(_ask(wire, login_messages.sasl(scram.first())))
         scram.verify(login_messages.check_sasl(_ask(wire, login_messages.sasl(scram.prove(challenge)))))
         reply = wire.take()
-    return messages.check_welcome(reply)
+    welcome = messages.check_welcome(reply)
+    if options.settings and not welcome.get("takes_settings"):
+        raise OperationalError(
+            f"the node at {address} is too old for the URL options application_name and options",
+            sqlstate=states.CANNOT_CONNECT,
+            hint="Upgrade the node, or use SET. PGAPPNAME and PGOPTIONS also set these options.",
+        )
+    return welcome
 
 
 def _ask(wire: WireSocket, message: list[Any]) -> list[Any]:

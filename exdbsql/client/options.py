@@ -5,7 +5,7 @@
 - `heartbeat` (5): the period of silence after which the client sends a ping. With 0 it waits indefinitely.
 - `heartbeat_timeout` (30): the period of silence after which the connection is lost (08006, 08007).
 - `sslmode` and `sslrootcert`: as in libpq. The default mode is verify-full with `sslrootcert`, and prefer without it.
-- `application_name` and `options`: as in libpq. They are applied with SET after the login.
+- `application_name` and `options`: as in libpq.
 
 Other libpq parameters are accepted only if they ask for nothing that the client lacks.
 
@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from exdbsql.auth.tls import SSL_MODES, SYSTEM_ROOTS
-from exdbsql.common.address import LIBPQ_SCHEMES, Target
+from exdbsql.common.address import LIBPQ_SCHEMES, LIBPQ_VARIABLES, Target
 from exdbsql.common.startup_options import parse_options
 from exdbsql.schema.errors import InterfaceError
 
@@ -71,7 +71,9 @@ def read_options(target: Target) -> ClientOptions:
             continue
         if name not in ClientOptions.__slots__:
             known = ", ".join(ClientOptions.__slots__)
-            raise InterfaceError(f"unknown option {name!r} in {target}", hint=f"valid options are {known}")
+            variable = LIBPQ_VARIABLES.get(name, "")
+            place = variable if os.environ.get(variable) == text else target
+            raise InterfaceError(f"unknown option {name!r} in {place}", hint=f"valid options are {known}")
         if (name, text) == ("connect_timeout", "0") and target.scheme in LIBPQ_SCHEMES:
             values[name] = LONGEST_S
         else:

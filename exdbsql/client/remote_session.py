@@ -65,18 +65,7 @@ def connect_remote(target: str) -> "RemoteSession":
         NotSupportedError, OperationalError: the server refuses, or nobody answers (08001).
     """
     parsed = parse_target(target)
-    options = read_options(parsed)
-    settings = options.settings
-    session = RemoteSession(Hosts(parsed, options))
-    try:
-        for name, value in settings.items():
-            session.run("SELECT pg_catalog.set_config($1, $2, false)", (name, value))
-        if settings:
-            session.run("COMMIT")
-    except BaseException:
-        session.close()
-        raise
-    return session
+    return RemoteSession(Hosts(parsed, read_options(parsed)))
 
 
 class RemoteSession:

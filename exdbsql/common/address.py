@@ -18,7 +18,7 @@ LIBPQ_SCHEMES = ("postgresql", "postgres")
 LIBPQ_PORT = 5432
 DEFAULT_SQL_PORT = 5500
 DEFAULT_HTTP_ADDRESS = "127.0.0.1:5700"
-_LIBPQ_VARIABLES = {
+LIBPQ_VARIABLES = {
     "host": "PGHOST",
     "port": "PGPORT",
     "user": "PGUSER",
@@ -173,7 +173,8 @@ def parse_target(text: str) -> Target:
             sqlstate=states.INVALID_PARAMETER_VALUE,
             hint="a target over the network looks like exdb://127.0.0.1:5500/ or postgresql://exdb@127.0.0.1:5500/exdb",
         )
-    if parts is not None:
+    # An @ in the name of an option means that a ? in the password has started the query.
+    if parts is not None and not re.search(r"(^|&)[^=&]*@", parts.query):
         try:
             return _target_of(parts) if parts.scheme == SCHEME else _libpq_target(parts)
         except InterfaceError:
@@ -213,7 +214,7 @@ def _libpq_target(parts: SplitResult) -> Target:
     names, ports = zip(*map(_split, hosts.split(",")), strict=True)
     written = {"user": user, "password": password, "dbname": parts.path[1:], "host": ",".join(names)}
     written["port"] = ",".join(port or "" for port in ports)
-    values = {name: os.environ[variable] for name, variable in _LIBPQ_VARIABLES.items() if os.environ.get(variable)}
+    values = {name: os.environ[variable] for name, variable in LIBPQ_VARIABLES.items() if os.environ.get(variable)}
     values |= {name: unquote(text) for name, text in written.items() if text}
     values |= parse_qsl(parts.query.replace("+", "%2B"), keep_blank_values=True)
     return Target(
@@ -240,6 +241,9 @@ def paired_addresses(hosts: str, ports: str) -> tuple[Address, ...]:
 
 
 def _without_password(text: str) -> str:
-    scheme, _, rest = re.split(r"[?&]\w*password=", text)[0].partition("://")
+    start, *secrets = re.split(r"[?&]\w*password=", text)
+    scheme, _, rest = start.partition("://")
+    if "@" in "".join(secrets):  # The option may itself be part of a password.
+        rest = rest.partition(":")[0]
     login, at, hosts = rest.rpartition("@")
     return f"{scheme}://{login.partition(':')[0]}{at}{hosts.partition('?')[0]}"

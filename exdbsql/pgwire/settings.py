@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.commands.configuration.setting_definitions import find_setting
 from exdbsql.common.startup_options import parse_options
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import NotSupportedError
@@ -42,12 +41,9 @@ def apply_startup(session: "Session", parameters: Mapping[str, str]) -> None:
             given[name.lower()] = value
     settings = session.settings
     of_role = dict(session.dictionary.access.role(settings.session_user).settings)
-    roles = "session_authorization", "role"
-    for name in (*roles, *(name for name in given if name not in roles and find_setting(name).is_privileged)):
-        if name in given:
-            settings.set(name, given.pop(name))  # unlike set_defaults, this checks the privileges
     defaults = client_defaults(hub_only=settings.get("hub_only") == "on")
-    settings.set_defaults({name: value for name, value in defaults.items() if name not in of_role} | given)
+    settings.set_defaults({name: value for name, value in defaults.items() if name not in of_role})
+    settings.start_with(given)
     settings.report(server_version=SERVER_VERSION)
     session.autocommit = True
 

@@ -4,10 +4,11 @@ They extend protocol 3. A server sends them only to a client whose hello has the
 not know the fields ignores them.
 
 1. If the hello has ``"tls": true``, a server with a certificate replies ``["starttls"]``. The TLS handshake follows, and
-   the client sends another hello. A client that requires TLS omits the user and the database from the first one.
+   the client sends another hello. A client that requires TLS omits the user, database and settings from the first.
 2. The hello lists the client's ``"mechanisms"``, and ``"has_password"`` tells whether it can use them. A server that
    wants a password replies ``["authenticate", mechanism]``. The four SCRAM messages follow as ``["sasl", text]``.
-3. The server ends with a welcome. It may refuse at any step.
+3. The server ends with a welcome. It may refuse at any step. If the welcome has ``"takes_settings"``, the server has
+   applied the hello's ``"settings"``, a map of names to text.
 """
 
 from typing import Any, Final
@@ -24,9 +25,19 @@ AUTHENTICATE: Final = ["authenticate", MECHANISM]
 _MAX_ELEMENTS: Final = 64
 
 
-def hello(client: str, database: str | None, user: str | None, *, tls: bool, has_password: bool) -> list[Any]:
+def hello(
+    client: str,
+    database: str | None,
+    user: str | None,
+    *,
+    tls: bool,
+    has_password: bool,
+    settings: dict[str, str] | None = None,
+) -> list[Any]:
     """The hello of a client that supports these messages. ``records`` tells which forms of values it reads."""
     kind, fields = messages.hello(client, database, user)
+    if settings:
+        fields["settings"] = settings
     return [kind, {**fields, "tls": tls, "mechanisms": [MECHANISM], "has_password": has_password, "records": ALL_FORMS}]
 
 
@@ -39,6 +50,9 @@ def check_hello(message: list[Any]) -> dict[str, Any]:
     for name, kind in (("user", str), ("database", str), ("tls", bool), ("mechanisms", list), ("has_password", bool)):
         if fields.get(name) is not None and not isinstance(fields[name], kind):
             raise ProtocolError(f'invalid field "{name}" in the hello')
+    settings = fields.get("settings", {})
+    if not isinstance(settings, dict) or not all(isinstance(text, str) for item in settings.items() for text in item):
+        raise ProtocolError('invalid field "settings" in the hello')
     return fields
 
 

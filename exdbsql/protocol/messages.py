@@ -189,7 +189,7 @@ def check_hello(message: list[Any]) -> dict[str, Any]:
 
 def welcome(values: dict[str, Any]) -> list[Any]:
     """The server's answer to a hello; `values` has node_id, database, server, limit, names, and shared (``exdbsql/server/shared_database.py``)."""
-    return ["welcome", {"version": VERSION, "columnar": True, **values}]
+    return ["welcome", {"version": VERSION, "columnar": True, "takes_settings": True, **values}]
 
 
 def refused(error: Error) -> list[Any]:

@@ -236,6 +236,11 @@ class Login(asyncio.Protocol):
                 self._send(login_messages.sasl(step(login_messages.check_sasl((yield from self._receive())))))
             role = attempt.role
         session = self.open_session(hello.get("database"), role)
+        try:
+            session.settings.start_with(hello.get("settings", {}))
+        except BaseException:
+            session.close()
+            raise
         service, stated = self.service, hello.get("records")
         forms = min(stated, ALL_FORMS) if isinstance(stated, int) and stated > 0 else PLAIN_FORMS
         self.admit(ClientConnection(service, session, service.frame_limit, service.greeting(), forms=forms))

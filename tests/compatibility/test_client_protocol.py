@@ -6,6 +6,7 @@ import sys
 import pytest
 import released
 
+import exdbsql
 from loopback import free_ports
 
 CLIENT = """
@@ -45,6 +46,8 @@ def test_clients_of_both_versions(tmp_path):
         cluster.start_all()
         embedded = run_current()
         assert run_current(f"exdb://127.0.0.1:{port}") == embedded
+        with pytest.raises(exdbsql.OperationalError, match="too old for the URL options"):
+            exdbsql.connect(f"exdb://127.0.0.1:{port}/?options=-csearch_path=a")
         cluster.upgrade_together()
         assert released.run(CLIENT, f"exdb://127.0.0.1:{port}") == embedded
         assert released.run(RECORDS, f"exdb://127.0.0.1:{port}") == "{('(1,\"b c\")', ('(1)',))}\n" * 2

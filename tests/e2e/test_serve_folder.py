@@ -145,7 +145,7 @@ def test_every_command_takes_the_printed_url(tmp_path, monkeypatch):
         for options in ([], ["127.0.0.1"], ["-h", "127.0.0.1", "-U", "exdb", "exdb"], ["-d", url]):
             assert CliRunner().invoke(main, ["shell", "-p", port, *options, "-c", "TABLE t"]).output == "n\n"
         with exdbsql.connect(f"{url}?application_name=a+b&options=-c%20search_path%3Dx,y") as connection:
-            connection.rollback()
+            connection.execute("RESET ALL")
             query = "SELECT current_setting('application_name'), current_setting('search_path')"
             assert connection.execute(query).fetchall() == rows(
                 f"{url}?application_name=a+b&options=-c%20search_path%3Dx,y", query

@@ -101,6 +101,15 @@ class Settings:
         self._custom |= checked._custom
         self.go_back(Values(self.values.session, self.values.local))
 
+    def start_with(self, given: Mapping[str, str]) -> None:
+        """Apply the settings of a client's login. Those that need no privilege become defaults."""
+        rest = {name.lower(): value for name, value in given.items()}
+        roles = "session_authorization", "role"
+        for name in (*roles, *(name for name in rest if name not in roles and find_setting(name).is_privileged)):
+            if name in rest:
+                self.set(name, rest.pop(name))  # unlike set_defaults, this checks the privileges
+        self.set_defaults(rest)
+
     def report(self, **values: str) -> None:
         """Replace the values of read-only settings with those of the node or the protocol."""
         self._defaults = {**self._defaults, **values}

@@ -54,6 +54,14 @@ def test_sslmode(serve, certificates, mode):
             connect(serve(tls=False), options=options)
 
 
+def test_the_settings_of_a_login_need_their_privileges(serve):
+    service = serve()
+    for setting in ("role=exdb", "ROLE=exdb", "session_authorization=exdb", "log_min_duration_statement=1"):
+        with pytest.raises(exdbsql.Error) as caught:
+            connect(service, options=f"options=-c{setting}")
+        assert caught.value.sqlstate == "42501"
+
+
 def test_certificate_verification(serve, certificates):
     certificates.renew("db.example")
     service, root = serve(), f"sslrootcert={certificates.ca}"

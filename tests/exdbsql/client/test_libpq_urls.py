@@ -28,12 +28,19 @@ def test_the_parts_of_a_url(url, shown):
     [
         *("a:secret@h/?channel_binding=require", "h/?gssencmode=require", "h/?sslcrl=x", "h/?sslpassword=secret"),
         *("h:x/?password=a@secret", "a:1/secret@h/", "a:secret#@h/", "h/?password=secret#&sslmode=require"),
+        *("a:12?secret@h/db", "a:secret&password=x#@h/db"),
     ],
 )
 def test_a_refusal_does_not_show_the_password(rest):
     with pytest.raises(exdbsql.InterfaceError) as caught:
         read_options(parse_target(f"postgresql://{rest}"))
     assert "secret" not in str(caught.value)
+
+
+def test_a_refusal_names_the_variable_that_set_the_option(monkeypatch):
+    monkeypatch.setenv("PGSSLCRL", "revoked.pem")
+    with pytest.raises(exdbsql.InterfaceError, match="'sslcrl' in PGSSLCRL"):
+        read_options(parse_target("postgresql://127.0.0.1/"))
 
 
 def test_a_postgresql_server_is_named():
