@@ -240,6 +240,8 @@ def discover(address: str, timeout: int, config: Path | None) -> None:
     import exdbsql
     from exdbsql.shell.render.discovery import lines_for
 
+    if "://" in address:
+        raise click.UsageError("discover needs a node's cluster port; exdbsql status lists the members at a URL")
     credentials = {} if config is None else or_exit(lambda: _peer_credentials(config))
     members = or_exit(lambda: exdbsql.discover(address, timeout=timeout, **credentials), code=2)
     for line in lines_for(members, people=sys.stdout.isatty()):

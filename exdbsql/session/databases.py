@@ -23,7 +23,7 @@ def chosen_database(owner: SessionOwner, name: str | None) -> str:
         return name
     if name in (None, owner.name, *_MAINTENANCE):
         return ""
-    hint = f"this node serves database {owner.name}"
+    hint = f'The default database is "{owner.name}", and pg_database lists the others.'
     raise OperationalError(f'database "{name}" does not exist', sqlstate=states.INVALID_CATALOG_NAME, hint=hint)
 
 

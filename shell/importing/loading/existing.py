@@ -1,10 +1,11 @@
 """Refuses or drops the objects that are in the way of an import."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.shell.importing.loading.target import Target
+from exdbsql.shell.importing.loading.target import RELATIONS_SQL, Target
 from exdbsql.shell.importing.objects import RELATIONS, TYPES, SchemaObject
 from exdbsql.shell.importing.steps import Name, Omission
 from exdbsql.shell.importing.translation.names import literal, qualified
@@ -27,7 +28,17 @@ def refuse_existing(target: Target, objects: Sequence[SchemaObject]) -> None:
         )
 
 
-def drop_existing(target: Target, objects: Sequence[SchemaObject]) -> None:
+@contextmanager
+def replacing(target: Target, objects: Sequence[SchemaObject]) -> Iterator[None]:
+    """Drops the objects. After the block has created them again, compares who can use them."""
+    secured, granted = _secured_tables(target) & {item.name for item in objects}, _grants(target)
+    _drop(target, objects)
+    yield
+    _keep_secured(target, secured)
+    _note_lost_grants(target, granted)
+
+
+def _drop(target: Target, objects: Sequence[SchemaObject]) -> None:
     """Drops the objects without CASCADE. A drop that has to wait for another one runs again."""
     tables = [item for item in objects if item.kind == "table" and _exists(target, item)]
     pending = [
@@ -38,6 +49,7 @@ def drop_existing(target: Target, objects: Sequence[SchemaObject]) -> None:
     if tables:
         pending.insert(0, "DROP TABLE " + ", ".join(qualified(table.name) for table in tables))
         _refuse_other_partitions(target, tables)
+        _refuse_node_local(target, tables)
     while pending:
         refused = {sql: error for sql in pending if (error := target.attempt(sql)) is not None}
         if len(refused) == len(pending):
@@ -48,17 +60,41 @@ def drop_existing(target: Target, objects: Sequence[SchemaObject]) -> None:
         pending = list(refused)
 
 
-def secured_tables(target: Target) -> set[Name]:
+def _secured_tables(target: Target) -> set[Name]:
     """Returns the tables with row-level security."""
-    join = "pg_class JOIN pg_namespace n ON n.oid = relnamespace"
-    return {Name(*row) for row in target.query(f"SELECT nspname, relname FROM {join} WHERE relrowsecurity")}
+    return {Name(*row) for row in target.query(f"SELECT nspname, relname FROM {RELATIONS_SQL} WHERE relrowsecurity")}
 
 
-def keep_secured(target: Target, before: set[Name]) -> None:
+def _keep_secured(target: Target, before: set[Name]) -> None:
     """Enables row-level security on the replaced tables that had it, because default privileges could open them."""
-    for name in sorted(map(qualified, before - secured_tables(target))):
+    for name in sorted(map(qualified, before - _secured_tables(target))):
         target.query(f"ALTER TABLE {name} ENABLE ROW LEVEL SECURITY")
         target.omissions.append(Omission(f"table {name}", "keeps row-level security, but not its former policies"))
+
+
+def _grants(target: Target) -> set[tuple[str, str]]:
+    """Returns the relations with each privilege on them, except the owner's."""
+    rows = target.query(
+        "SELECT nspname, relname, grantee || ' ' || privilege_type "
+        f"FROM {RELATIONS_SQL}, aclexplode(relacl) WHERE grantee <> relowner"
+    )
+    return {(qualified(Name(schema, name)), privilege) for schema, name, privilege in rows}
+
+
+def _note_lost_grants(target: Target, before: set[tuple[str, str]]) -> None:
+    """Lists the replaced relations that a role can no longer use as before."""
+    for name in sorted({name for name, _ in before - _grants(target)}):
+        target.omissions.append(Omission(name, "has lost its former grants; --data-only keeps them"))
+
+
+def _refuse_node_local(target: Target, tables: Sequence[SchemaObject]) -> None:
+    for table in tables:
+        if target.is_node_local(table.name):
+            raise ProgrammingError(
+                f"{table} is LOCAL or DISTRIBUTED, so --replace would drop the rows of every node",
+                sqlstate=states.WRONG_OBJECT_TYPE,
+                hint="Drop it, or add --data-only to replace only the rows of this node.",
+            )
 
 
 def _refuse_other_partitions(target: Target, tables: Sequence[SchemaObject]) -> None:

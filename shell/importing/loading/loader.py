@@ -24,6 +24,8 @@ _SETTINGS: Final = (
     "statement_timeout = 0",
     "idle_in_transaction_session_timeout = 0",
 )
+# With a snapshot from before its locks, the import would conflict with each writer of a replaced table.
+_REPLACING_SETTINGS: Final = ("default_transaction_isolation = 'read committed'", "row_locks = wait")
 _INPUT_SETTING: Final = re.compile(r"SET\s+(DateStyle|IntervalStyle|Time\s*Zone)\b", re.IGNORECASE)
 
 
@@ -47,8 +49,9 @@ def load(connection: Connection, plan: Plan, *, if_exists: IfExists = "refuse", 
         connection.session.may_use_files = False  # a dump's functions run in this session
     connection.autocommit = True
     target = Target(connection)
-    for statement in (*(f"SET {setting}" for setting in _SETTINGS), "BEGIN"):
-        target.query(statement)
+    for setting in _SETTINGS + (_REPLACING_SETTINGS if if_exists == "replace" else ()):
+        target.query(f"SET {setting}")
+    target.query("BEGIN")
     if if_exists == "replace":
         for oid in plan.large_objects:
             target.query(f"SELECT lo_unlink(oid) FROM pg_largeobject_metadata WHERE oid = {oid}")
@@ -65,12 +68,11 @@ def _create(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
             f"the source has rows for {qualified(undefined[0])}, but does not define that table",
             hint="Use --data-only to load into existing tables.",
         )
-    secured = existing.secured_tables(target)
-    clear = existing.drop_existing if if_exists == "replace" else existing.refuse_existing
-    clear(target, existing.in_current_schema(target, objects))
-    rows = _run(target, [*steps, *positions(plan)], {})
-    existing.keep_secured(target, secured)
-    return dict.fromkeys(tables, 0) | rows
+    objects, replaces = existing.in_current_schema(target, objects), if_exists == "replace"
+    if not replaces:
+        existing.refuse_existing(target, objects)
+    with existing.replacing(target, objects) if replaces else nullcontext():
+        return dict.fromkeys(tables, 0) | _run(target, [*steps, *positions(plan)], {})
 
 
 def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
@@ -84,14 +86,15 @@ def _fill(target: Target, plan: Plan, if_exists: IfExists) -> dict[Name, int]:
         elif (item := created_object(step)) and item.kind == "table" and target.oid(item.name):
             defined.append(item.name)
     names, appends = list(dict.fromkeys([*_names(steps), *defined])), if_exists == "append"
+    if names:  # Concurrent writes would falsify the counts. TRUNCATE's lock comes first, to avoid a deadlock.
+        mode = "ACCESS EXCLUSIVE" if if_exists == "replace" else "SHARE ROW EXCLUSIVE"
+        target.attempt(f"LOCK TABLE {', '.join(map(qualified, names))} IN {mode} MODE")
     with nullcontext() if appends else data_only.without_triggers(target, names):
         if not appends:
             data_only.ensure_empty(target, names, truncate=if_exists == "replace")
-        elif names:  # concurrent writes would falsify the counts
-            target.attempt(f"LOCK TABLE {', '.join(map(qualified, names))} IN SHARE ROW EXCLUSIVE MODE")
         with data_only.in_key_order(target, steps) as ordered:
             rows = _run(target, ordered, {name: target.count(name) for name in names})
-    advance_sequences(target, plan, names)
+    advance_sequences(target, plan, steps)
     return rows
 
 

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import cached_property
 from typing import Any, Final
 
 from exdbsql import Connection
@@ -13,6 +14,7 @@ from exdbsql.shell.importing.steps import Definition, Name, Omission, Table
 from exdbsql.shell.importing.translation.names import literal, qualified, quote_all
 from exdbsql.shell.render.progress import progress_bar
 
+RELATIONS_SQL: Final = "pg_class c JOIN pg_namespace n ON n.oid = relnamespace"
 # These errors describe the connection, the transaction or the machine, and not the statement.
 _FATAL_STATES: Final = ("08", "25", "40", "53", "55P03", "57", "58")
 _COPY_PLACE: Final = re.compile(r'^COPY .*?, line (\d+)(?:, column (.*?))?(?:: "|$)', re.MULTILINE)
@@ -37,6 +39,17 @@ class Target:
         """Returns the OID of a relation, or None if it does not exist."""
         found: int | None = self.value(f"SELECT to_regclass({literal(qualified(name))})::oid")
         return found
+
+    def is_node_local(self, name: Name) -> bool:
+        """Tells whether a table that existed before the import is LOCAL or DISTRIBUTED."""
+        if not self._node_local:
+            return False
+        shown = "CASE WHEN pg_table_is_visible(c.oid) THEN '' ELSE nspname || '.' END || relname"
+        return self.value(f"SELECT {shown} FROM {RELATIONS_SQL} WHERE c.oid = {self.oid(name)}") in self._node_local
+
+    @cached_property
+    def _node_local(self) -> set[str]:
+        return {row[0] for row in self.query("SHOW TABLES") if row[1] in ("local", "distributed")}
 
     def count(self, name: Name) -> int:
         """Counts the rows of a table."""

@@ -91,6 +91,19 @@ def test_replace_does_not_cascade(setup):
     assert "mine" in run(TABLE, "--replace", code=1)
 
 
+def test_replace_lists_the_grants_that_it_loses():
+    grant = "GRANT SELECT ON t TO PUBLIC;"
+    run(TABLE + grant)
+    run(TABLE + grant, "--replace", "--strict")
+    assert "public.t: has lost its former grants" in run(TABLE, "--replace")
+
+
+@pytest.mark.parametrize(("kind", "name"), [("LOCAL", "t"), ("DISTRIBUTED", 's."T t"')])
+def test_replace_refuses_a_table_with_the_rows_of_other_nodes(kind, name):
+    query("CREATE SCHEMA s", f"CREATE {kind} TABLE {name} (id integer PRIMARY KEY)")
+    assert "the rows of every node" in run(f"CREATE TABLE {name} (id integer);", "--replace", code=1)
+
+
 def test_a_dump_changes_no_other_table_and_no_file():
     run(TABLE + ROWS)
     output = run(
