@@ -1,10 +1,10 @@
 """The client side of COPY.
 
-Each small chunk is a request with a reply, so neither side buffers more than one chunk of the stream and errors are
+Each small chunk is a request with a reply, so neither side buffers more than two chunks of the stream and errors are
 reported early. The last request inserts the rows, so a client that disconnects loads nothing.
 """
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from exdbsql.common.cancellation import StatementCancelled
@@ -33,16 +33,34 @@ class RemoteCopyIn:
         """From another thread: send nothing more."""
         self._is_cancelled = True
 
-    def _send(self, operation: str, *arguments: Any) -> Any:
+    def _send(self, operation: str, *arguments: Any, meanwhile: Callable[[], None] | None = None) -> Any:
         if self._is_cancelled:
             self.abort("cancelled")
             raise StatementCancelled.error()
-        return self._ask(operation, *arguments)
+        return self._ask(operation, *arguments, meanwhile=meanwhile)
 
     def write(self, data: bytes | str) -> None:
         """More of the text, in parts."""
-        for start in range(0, len(data), PART):
-            self._send("copydata", data[start : start + PART])
+        self.write_all([data])
+
+    def write_all(self, chunks: Iterable[bytes | str]) -> None:
+        """Produce each chunk while the server handles the previous one."""
+        remaining = filter(None, chunks)
+        upcoming: bytes | str | Exception | None = None
+
+        def read_ahead() -> None:
+            nonlocal upcoming
+            try:
+                upcoming = next(remaining, None)
+            except Exception as error:  # noqa: BLE001 - raised after the reply, so that the connection stays usable
+                upcoming = error
+
+        read_ahead()
+        while (data := upcoming) is not None:
+            if isinstance(data, Exception):
+                raise data
+            for start in range(0, len(data), PART):
+                self._send("copydata", data[start : start + PART], meanwhile=None if start else read_ahead)
 
     def write_rows(self, rows: Sequence[Sequence[Any]]) -> None:
         """Rows of Python values."""

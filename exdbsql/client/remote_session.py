@@ -269,11 +269,11 @@ class RemoteSession:
         """Begin a COPY TO STDOUT."""
         return RemoteCopyOut(self.copy_request, self._answer, messages.columns_from_wire(self._ask("copyout", sql)))
 
-    def copy_request(self, operation: str, *arguments: Any) -> Any:
+    def copy_request(self, operation: str, *arguments: Any, meanwhile: Callable[[], None] | None = None) -> Any:
         """A request of a COPY that is under way."""
         if operation in ("copydone", "copyfail"):
             self.copying = None
-        return self._ask(operation, *arguments)
+        return self._ask(operation, *arguments, meanwhile=meanwhile)
 
     def next_page(self, wire: WireSocket, result_id: int) -> tuple[list[Row], bool]:
         """The next rows of a result, and whether they are the last.

@@ -5,7 +5,7 @@
     exdbsql.dbapi.cursor.Cursor` use these protocols, so the same classes serve embedded and remote connections.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Protocol
 
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
@@ -30,6 +30,10 @@ class CopyInput(Protocol):
 
     def write(self, data: bytes | str) -> None:
         """Send a chunk of input."""
+        ...
+
+    def write_all(self, chunks: Iterable[bytes | str]) -> None:
+        """Send the chunks. The iterator can run while a server handles the previous one, and must not use the session."""
         ...
 
     def write_rows(self, rows: Sequence[Sequence[Any]]) -> None:

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from exdbsql.shell.importing.steps import Chunk
 
 NULL = "\\N"
-CHUNK_BYTES = 256 * 1024
+CHUNK_BYTES = 100_000  # fits one request, during which the client reads the next chunk
 
 
 def escape(text: str) -> str:

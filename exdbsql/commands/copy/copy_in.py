@@ -125,6 +125,11 @@ class CopyIn:
         for start in range(0, len(data), PIECE):
             self._carry_out(self._dates.examine, self._feed, data[start : start + PIECE])
 
+    def write_all(self, chunks: Iterable[bytes | str]) -> None:
+        """Write each chunk."""
+        for chunk in chunks:
+            self.write(chunk)
+
     def write_rows(self, rows: Iterable[Sequence[Any]]) -> None:
         """Rows of Python values; errors as :meth:`RowReader.add`."""
         self._carry_out(self._dates.examine, self._reader.add, rows)

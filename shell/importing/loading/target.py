@@ -115,12 +115,17 @@ class Target:
         if missing := [column for column in table.columns if column not in types]:
             raise DataError(f"table {name} in the target has no column {quote_all(missing)}")
         columns = f"({quote_all(table.columns)})" if table.columns else ""
+
+        def chunks() -> Iterator[bytes]:
+            nonlocal sent
+            for chunk in table.read([types[column] for column in table.columns]):
+                yield chunk.data
+                sent += chunk.rows
+                report(sent, table.row_count)
+
         try:
             with progress_bar(name) as report, self._copy_in(f"COPY {name} {columns} FROM STDIN") as copy:
-                for chunk in table.read([types[column] for column in table.columns]):
-                    copy.write(chunk.data)
-                    sent += chunk.rows
-                    report(sent, table.row_count)
+                copy.write_all(chunks())
         except Error as error:
             _locate(error, table)
             raise

@@ -227,6 +227,26 @@ def test_through_a_server_and_pg_dump(exdbsql_url):
     assert query("SELECT sum(n) FROM t") == [(30,)]
 
 
+@pytest.mark.parametrize("error", [None, exdbsql.DataError("damaged"), OSError("unreadable"), KeyboardInterrupt()])
+def test_a_source_is_read_while_the_server_works(exdbsql_url, error):
+    def read(_types):
+        yield from encode_rows((n, "x" * 50_000 * n) for n in range(5))
+        if error:
+            raise error
+
+    plan = Plan(tables=[Table(Name(None, "t"), "CREATE TABLE t (n integer, s text)", ["n", "s"], read, str)])
+    with closing(exdbsql.connect(exdbsql_url)) as connection:
+        if error:
+            with pytest.raises(type(error)) as caught:
+                load(connection, plan)
+            assert caught.value is error
+            connection.rollback()
+            assert connection.execute("SELECT to_regclass('t')").fetchall() == [(None,)]
+        else:
+            load(connection, plan)
+            assert connection.execute("SELECT count(*) FROM t WHERE length(s) = 50000 * n").fetchall() == [(5,)]
+
+
 def test_a_file_without_a_header_is_appended_by_position():
     run(TABLE + ROWS)
     command("-", "db", "--append", "--table", "t", "--no-header", stdin="7,70\n")
