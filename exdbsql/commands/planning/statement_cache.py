@@ -48,7 +48,7 @@ from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import DdlStatement, command_tag
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
@@ -363,7 +363,7 @@ class StatementCache:
             return self._typed_plan(sql, self._only_typed[sql], parameters)
         try:
             planned = self._of(self._planner.prepare(sql))
-        except ProgrammingError as error:
+        except (ProgrammingError, NotSupportedError) as error:
             if (control := read_refused(sql, error)) is not None:
                 return control
             if not parameters or error.sqlstate not in _TYPE_ERRORS:
@@ -503,11 +503,11 @@ def _remember(cache: dict[Any, Any], key: Any, entry: Any, limit: int | None = N
     cache[key] = entry
 
 
-def read_refused(sql: str, error: ProgrammingError) -> Control | None:
+def read_refused(sql: str, error: ProgrammingError | NotSupportedError) -> Control | None:
     """The utility statement behind a text that the binder refused. Other statements thus need no test for these."""
     if error.sqlstate == states.SYNTAX_ERROR:
         return read_select_into(sql)
-    return read_catalog_update(sql) if error.sqlstate == states.UNDEFINED_TABLE else None
+    return read_catalog_update(sql) if isinstance(error, NotSupportedError) else None
 
 
 def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:

@@ -41,6 +41,7 @@ from exdbsql.schema.errors import (
     ClusterError,
     ConflictError,
     Error,
+    NotSupportedError,
     OperationalError,
     ProgrammingError,
 )
@@ -183,7 +184,7 @@ class SessionHost:
             try:
                 kind = NonVolatilePlan if read_only else NestedPlan
                 return kind(self.session, self.stack, sql, variables, read_only, results, is_dynamic)
-            except ProgrammingError as error:
+            except (ProgrammingError, NotSupportedError) as error:
                 if (control := read_refused(sql, error)) is None:
                     raise
         if isinstance(control, CreateTableAs) and first_keywords(control.query, 1) != ("EXECUTE",):
