@@ -19,7 +19,7 @@ _decode_record: Final = msgspec.json.Decoder(Record).decode
 # This decoder is slower, but it finds the end of a value and keeps repeated keys.
 _PAIRS: Final = JSONDecoder(parse_int=str, parse_float=str, object_pairs_hook=list)
 _ESCAPED_COMMA: Final = re.compile(r"\\u002[cC]")
-_OPEN_STRING: Final = re.compile(r'"(?:[^"\\]++|\\.?)*+')
+_OPEN_STRING: Final = re.compile(r'"(?>[^"\\]++|\\.?)*+')
 _TOKEN: Final = re.compile(r"\S")
 _WHOLE_LINE: Final = re.compile(r"\s*\{[^\r\n]*\}[ \t]*\n\s*\{")
 # An error this near the end of the buffer can be a token that the next block completes, such as a surrogate pair.
