@@ -1,6 +1,7 @@
 """Encodes rows in COPY's text format."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import compress
 
 from exdbsql.shell.importing.steps import Chunk
 
@@ -44,3 +45,8 @@ def encode_lines(lines: Iterable[str]) -> Iterator[Chunk]:
 def _chunk(lines: list[str]) -> Chunk:
     # A lone surrogate passes, so that the target refuses it with the number of its row.
     return Chunk(("\n".join(lines) + "\n").encode(errors="surrogatepass"), len(lines))
+
+
+def select_fields(data: bytes, is_kept: Sequence[bool]) -> bytes:
+    """Returns the rows with only some of their fields."""
+    return b"".join(b"\t".join(compress(line.split(b"\t"), is_kept)) + b"\n" for line in data.splitlines())

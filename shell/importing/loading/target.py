@@ -4,12 +4,14 @@ import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import cached_property
+from itertools import compress
 from typing import Any, Final
 
 from exdbsql import Connection
 from exdbsql.common.interface import CopyInput
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ClusterError, DataError, Error
+from exdbsql.shell.importing.copy_text import select_fields
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Table
 from exdbsql.shell.importing.translation.names import literal, qualified, quote_all
 from exdbsql.shell.render.progress import progress_bar
@@ -114,12 +116,21 @@ class Target:
         types, name, sent = self.column_types(table.name), qualified(table.name), 0
         if missing := [column for column in table.columns if column not in types]:
             raise DataError(f"table {name} in the target has no column {quote_all(missing)}")
-        columns = f"({quote_all(table.columns)})" if table.columns else ""
+        generated = self._generated_columns(table.name)
+        if table.columns and generated.issuperset(table.columns):
+            raise DataError(f"the source has only generated columns of table {name}")
+        is_sent = [column not in generated for column in table.columns]
+        columns = f"({quote_all(list(compress(table.columns, is_sent)))})" if table.columns else ""
+        self.omissions += [
+            Omission(f'table {name}, column "{column}"', "the target computes it, so the source's values are not used")
+            for column in table.columns
+            if column in generated
+        ]
 
         def chunks() -> Iterator[bytes]:
             nonlocal sent
             for chunk in table.read([types[column] for column in table.columns]):
-                yield chunk.data
+                yield chunk.data if all(is_sent) else select_fields(chunk.data, is_sent)
                 sent += chunk.rows
                 report(sent, table.row_count)
 
@@ -130,6 +141,10 @@ class Target:
             _locate(error, table)
             raise
         return sent if table.row_count is None else table.row_count
+
+    def _generated_columns(self, name: Name) -> set[str]:
+        sql = f"SELECT attname FROM pg_attribute WHERE attrelid = {self.oid(name) or 0} AND attgenerated <> ''"
+        return {row[0] for row in self.query(sql)}
 
     @contextmanager
     def _copy_in(self, sql: str) -> Iterator[CopyInput]:

@@ -251,3 +251,12 @@ def test_a_file_without_a_header_is_appended_by_position():
     run(TABLE + ROWS)
     command("-", "db", "--append", "--table", "t", "--no-header", stdin="7,70\n")
     assert query("SELECT n, nextval('t_id_seq') FROM t WHERE id = 7") == [(70, 8)]
+
+
+def test_the_target_computes_its_generated_columns():
+    query("CREATE TABLE t (a integer, g integer GENERATED ALWAYS AS (a * 2) STORED, b text)")
+    Path("t.csv").write_text('a,g,b\n1,9,"x\ty"\n2,4,\n')
+    assert 'column "g": the target computes it' in command("t.csv", "db", "--append")
+    assert query("SELECT * FROM t") == [(1, 2, "x\ty"), (2, 4, None)]
+    Path("t.csv").write_text("g\n1\n")
+    assert "only generated columns" in command("t.csv", "db", "--append", code=1)
