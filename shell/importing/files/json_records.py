@@ -20,6 +20,8 @@ _decode_record: Final = msgspec.json.Decoder(Record).decode
 _PAIRS: Final = JSONDecoder(parse_int=str, parse_float=str, object_pairs_hook=list)
 _ESCAPED_COMMA: Final = re.compile(r"\\u002[cC]")
 _OPEN_STRING: Final = re.compile(r'"(?>[^"\\]++|\\.?)*+')
+# The alternatives without a group pass over whole pairs and other escapes.
+_LONE_SURROGATE: Final = re.compile(r"\\ud[89ab]\w\w\\ud[c-f]\w\w|(\\ud[89a-f]\w\w)|\\.", re.IGNORECASE)
 _TOKEN: Final = re.compile(r"\S")
 _WHOLE_LINE: Final = re.compile(r"\s*\{[^\r\n]*\}[ \t]*\n\s*\{")
 # An error this near the end of the buffer can be a token that the next block completes, such as a surrogate pair.
@@ -71,6 +73,8 @@ def _record(file: TextFile, text: str, line: int) -> Record:
     except (msgspec.DecodeError, RecursionError) as error:
         hint = "JSON has no NaN or Infinity. Write null or a string." if re.search("NaN|Infinity", text) else None
         problem = str(error).removeprefix("JSON is malformed: ")
+        if lone := next(filter(None, _LONE_SURROGATE.findall(text)), None):
+            problem = f"{lone} is only half of a surrogate pair"
         raise bad_file(f"{file.path}, line {line}", f"invalid JSON: {problem}", hint) from None
 
 

@@ -76,6 +76,7 @@ def test_existing_types_decide(load):
         ('{"a": 1}\n\n{"a": }\n', "line 3: invalid JSON"),
         ('{"a": 1}\n{"a": NaN}\n', "line 2: invalid JSON"),
         ('{"a": 1}\n{"a": "\\ud800 and more"}\n', "line 2: invalid JSON"),
+        ('{"a": "\\ud83d\\ude00 \\ud83e"}', "ud83e is only half of a surrogate pair"),
         ('{"a": "é"}\n{"a": "\udcff"}\n', "line 2, character 8: invalid byte 0xff"),
         ('[\n{"a": 1},\n2]', "line 3: a row must be a JSON object"),
         ('[\n{"a": 1}', 'line 2: invalid JSON: expected ","'),
