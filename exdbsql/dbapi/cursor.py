@@ -249,13 +249,17 @@ class Cursor:
         """
         from exdbsql.dbapi.arrow import batch_reader, data_columns
         from exdbsql.dbapi.bulk_insert import copy_batches, match_columns, stored_columns
+        from exdbsql.dbapi.range_indexes import range_indexes, with_indexes
 
         self._check_open()
         reader = batch_reader(data)
         target = ".".join(map(quote_name, (table,) if schema is None else (schema, table)))
-        names = data_columns(reader.schema)
-        columns = match_columns(names, stored_columns(self.connection, target))
-        copy_batches(self, target, list(zip(names, columns, strict=True)), reader)
+        stored = stored_columns(self.connection, target)
+        is_frame = reader.schema.pandas_metadata and hasattr(data, "__len__")
+        indexes = range_indexes(reader.schema, len(data), stored) if is_frame else {}
+        names = [*data_columns(reader.schema), *indexes]
+        columns = match_columns(names, stored)
+        copy_batches(self, target, list(zip(names, columns, strict=True)), with_indexes(reader, indexes))
         return self
 
     def __iter__(self) -> Iterator[Row]:

@@ -7,6 +7,7 @@ from exdbsql.common.result import Result
 from exdbsql.dbapi import arrow
 from exdbsql.dbapi.bulk_insert import copy_batches, match_columns, stored_columns
 from exdbsql.dbapi.connection import Connection
+from exdbsql.dbapi.range_indexes import range_indexes, with_indexes
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.tokens import tokenize
@@ -25,8 +26,9 @@ def load_parquet(connection: Connection, copy: Copy, file: BinaryIO) -> Result:
     table, cursor = _table_text(copy), connection.cursor()
     try:
         source = pq.ParquetFile(file, page_checksum_verification=True)
-        names = arrow.data_columns(source.schema_arrow)
         columns = copy.columns or stored_columns(connection, table)
+        indexes = range_indexes(source.schema_arrow, source.metadata.num_rows, columns)
+        names = [*arrow.data_columns(source.schema_arrow), *indexes]
         pairs = list(zip(names, match_columns(names, columns), strict=True))
         if copy.columns:
             pairs = [(name, column) for name, column in pairs if column in columns]
@@ -37,7 +39,8 @@ def load_parquet(connection: Connection, copy: Copy, file: BinaryIO) -> Result:
                     hint=f"Its columns are {', '.join(names)}.",
                 )
         with progress_bar("COPY") as report:
-            batches = source.iter_batches(arrow.BATCH_ROWS // 8, columns=[name for name, _ in pairs])
+            stored = [name for name, _ in pairs if name not in indexes]
+            batches = with_indexes(source.iter_batches(arrow.BATCH_ROWS // 8, columns=stored), indexes)
             copy_batches(cursor, table, pairs, batches, copy.where, lambda done: report(done, source.metadata.num_rows))
     except (pa.ArrowException, OSError) as error:
         raise DataError(f"cannot read the Parquet file: {error}", sqlstate="22P04") from error

@@ -144,6 +144,13 @@ def test_data_frames_are_inserted_by_column_name(con):
     ]
 
 
+def test_a_named_range_index_fills_its_column(con):
+    con.execute("CREATE TABLE t (id serial, v integer)")
+    for name in ("id", "other"):
+        con.cursor().insert_arrow("t", pd.DataFrame({"v": [7, 8]}, pd.RangeIndex(100, 102, name=name)))
+    assert con.execute("SELECT * FROM t ORDER BY id").fetchall() == [(1, 7), (2, 8), (100, 7), (101, 8)]
+
+
 def test_a_failed_insert_loads_nothing(con):
     con.execute("CREATE TEMPORARY TABLE t (id smallint PRIMARY KEY)")
     for data, message in [
@@ -212,6 +219,13 @@ def test_parquet_files_of_other_programs(shell, tmp_path):
         )
         assert done.returncode == 0, done.stdout
         assert duck.read_parquet(str(tmp_path / "out.pq")).fetchall() == [(1, 21, 0), (2, Decimal("2.5"), 1)]
+
+
+def test_parquet_with_a_named_range_index(shell, tmp_path):
+    pd.DataFrame({"v": [7, 8]}, pd.RangeIndex(100, 102, name="ID")).to_parquet(tmp_path / "a.pq")
+    copies = [f"\\copy t {columns} FROM a.pq (FORMAT parquet)" for columns in ("", "(id)", "(v)")]
+    done = shell("CREATE TABLE t (id serial, v integer)", *copies, "SELECT * FROM t ORDER BY id, v")
+    assert done.stdout.split()[-6:] == ["1,7", "2,8", "100,7", "100,", "101,8", "101,"]
 
 
 def test_parquet_errors_change_nothing(shell, tmp_path):

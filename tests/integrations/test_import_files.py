@@ -91,3 +91,37 @@ def test_files_from_pandas(tmp_path):
     frame.to_parquet(tmp_path / "a.parquet", index=True)
     for path in tmp_path.iterdir():
         assert imported(path).rows == [("1.5", "2024-01-02 00:00:00+00", "true"), (None, None, "false")]
+
+
+def test_a_named_range_index_becomes_a_column(tmp_path):
+    frame = pd.DataFrame({"v": range(5000)}, pd.RangeIndex(100, 10100, 2, name="id"))
+    frame.to_parquet(tmp_path / "part.0.parquet")
+    frame.iloc[[0, 1, 5]].to_parquet(tmp_path / "part.1.parquet")
+    (tmp_path / "README.md").touch()
+    rows = [(str(n), str(100 + 2 * n)) for n in (*range(5000), 0, 1, 5)]
+    assert imported(tmp_path) == (["v", "id"], ["bigint", "bigint"], rows, "")
+    pq.write_table(pa.table(frame).slice(7, 1), path := tmp_path / "cut.parquet")
+    found = imported(path)
+    assert found.rows == [("7",)]
+    assert "does not have its values" in found.notes
+
+
+def test_the_internal_values_of_periods_are_reported(tmp_path):
+    pd.DataFrame({"v": pd.period_range("2024-01", periods=1, freq="M")}).to_parquet(path := tmp_path / "a.parquet")
+    assert "pandas.period has no SQL form" in imported(path).notes
+
+
+def test_whole_floats_fill_integer_columns(tmp_path):
+    table = pa.table({"a": pa.array([123456792.0, None], pa.float32()), "b": [12345678901.0, -0.0]})
+    pq.write_table(table, path := tmp_path / "a.parquet")
+    assert imported(path, "a bigint, b bigint").rows == [("123456792", "12345678901"), (None, "0")]
+    pq.write_table(pa.table({"a": [1.5]}), path)
+    with pytest.raises(DataError, match=r"1\.5"):
+        imported(path, "a bigint")
+
+
+def test_a_map_that_repeats_a_key_is_refused(tmp_path):
+    values = pa.array([[("k", 1), ("k", 2)]], pa.map_(pa.string(), pa.int8()))
+    pq.write_table(pa.table({"v": values}), path := tmp_path / "a.parquet")
+    with pytest.raises(DataError, match='column "v": .* repeats a key'):
+        imported(path)

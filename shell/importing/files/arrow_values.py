@@ -1,6 +1,7 @@
 """The SQL types and the text of Arrow arrays. Lists of scalars become arrays, and other nested values jsonb."""
 
 import json
+import re
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Any, Final
@@ -28,6 +29,7 @@ _ARROW_NAMES: Final = {
     "jsonb": ("extension<arrow.json>",),
 }
 _SQL_TYPES: Final = {name: sql_type for sql_type, names in _ARROW_NAMES.items() for name in names}
+_INTEGER: Final = re.compile(r"smallint|integer|bigint|int[248]?")
 _DIGITS: Final = {"s": 0, "ms": 3, "us": 6, "ns": 9}
 _json_string: Final = json.JSONEncoder(ensure_ascii=False).encode
 
@@ -47,6 +49,13 @@ def sql_type(kind: Any) -> str:
     if _is_list(kind) and not pa.types.is_nested(kind.value_type):
         return sql_type(kind.value_type) + "[]"
     return "jsonb" if pa.types.is_nested(kind) else "text"
+
+
+def foreign_extension(field: Any) -> str | None:
+    """The name of a field's extension type, unless Arrow itself defines it. An example is ``pandas.period``."""
+    unregistered = (field.metadata or {}).get(b"ARROW:extension:name", b"").decode(errors="replace")
+    name: str = getattr(field.type, "extension_name", unregistered)
+    return name if name and not name.startswith("arrow.") else None
 
 
 def has_nanoseconds(array: Any) -> bool:
@@ -81,9 +90,16 @@ def to_texts(array: Any, target: str) -> Sequence[str | None]:
         return [None if value is None else str(value) for value in from_array(array)]
     if own == "timestamptz":  # in UTC, because Arrow prints no seconds of an offset and needs a zone database
         return [text and text + "+00" for text in to_texts(array.cast(pa.timestamp(kind.unit)), target)]
+    if pa.types.is_floating(kind) and _INTEGER.fullmatch(target):  # pandas stores integers with nulls as floats
+        return [None if value is None else _whole(value) for value in from_array(array.cast(pa.float64()))]
     if own == "real":
         array = array.cast(pa.float64() if target == "double precision" else pa.float32())
     return from_array(array.cast(pa.large_string()))
+
+
+def _whole(value: float) -> str:
+    """A fraction keeps its digits, so that COPY refuses it."""
+    return str(int(value) if value.is_integer() else value)
 
 
 def _duration(count: int, unit: str) -> str:
@@ -97,7 +113,10 @@ def _json_texts(array: Any) -> Sequence[str | None]:
     if pa.types.is_map(kind):
         array = array.cast(pa.list_(pa.struct([kind.key_field, kind.item_field])))
         keys, values = array.flatten().flatten()
-        return _groups(array, map(_member, to_texts(keys, ""), _json_texts(values)), "{}")
+        labels = to_texts(keys, "")
+        if len(set(zip(from_array(pc.list_parent_indices(array)), labels, strict=True))) < len(labels):
+            raise ValueError("a map repeats a key, and a JSON object would keep only one of its values")
+        return _groups(array, map(_member, labels, _json_texts(values)), "{}")
     if pa.types.is_struct(kind):
         names = [field.name for field in kind]
         rows = zip(from_array(array.is_valid()), *map(_json_texts, array.flatten()), strict=True)

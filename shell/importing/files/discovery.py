@@ -19,6 +19,8 @@ _ARCHIVE: Final = re.compile(rb"PK\x03\x04|\xd0\xcf\x11\xe0|BZh\d1AY|\xfd7zXZ|\x
 _JSON: Final = re.compile(rb'(\xef\xbb\xbf)?\s*(\[\s*)?\{\s*["}]')
 # The names that Spark, Dask, DuckDB, Polars and pyarrow give to parts.
 _PART: Final = re.compile(r"part[-._]\d|data_\d{1,3}\.|0\d{7}\.|[0-9a-f]{32}\b")
+# Files that describe the parts, and have no rows.
+_COMPANION: Final = re.compile(r"_.*|.*\.md|(readme|license)(\.txt|\.rst)?", re.IGNORECASE)
 
 
 class Input(NamedTuple):
@@ -82,7 +84,7 @@ def _parts(folder: Path, *, any_name: bool = False) -> list[Path]:
             parts += inner
         elif entry.is_file() and _is_parquet(entry) and (any_name or _PART.match(entry.name)):
             parts.append(entry)
-        elif not entry.name.startswith("_"):
+        elif not _COMPANION.fullmatch(entry.name):
             return []
     return parts
 

@@ -7,8 +7,9 @@ from typing import Any, Final
 from urllib.parse import unquote
 
 from exdbsql.dbapi.arrow import data_columns
+from exdbsql.dbapi.range_indexes import declared_indexes, range_indexes, with_indexes
 from exdbsql.shell.importing.copy_text import NULL, escape
-from exdbsql.shell.importing.files.arrow_values import has_nanoseconds, sql_type, to_texts
+from exdbsql.shell.importing.files.arrow_values import foreign_extension, has_nanoseconds, sql_type, to_texts
 from exdbsql.shell.importing.files.fields import join_columns, to_fields
 from exdbsql.shell.importing.files.inference import Profile
 from exdbsql.shell.importing.files.reader import EmptyFile
@@ -32,15 +33,28 @@ class ParquetFiles:
     def __init__(self, root: Path, parts: Sequence[Path]) -> None:
         self._root = root
         self._counts: dict[Path, int] = {}
+        self._notes: list[Omission] = []
         schema = None
         for part in parts:
             with _open(part) as file:
                 self._counts[part] = file.metadata.num_rows
-                schema = _merged(schema, file.schema_arrow, part)
+                own = file.schema_arrow
+                for name in declared_indexes(own):
+                    if name in range_indexes(own, self._counts[part]):
+                        own = own.append(pa.field(name, pa.int64()))
+                    else:
+                        self._note(name, "a file names this index of a data frame, but does not have its values")
+                schema = _merged(schema, own, part)
         assert schema is not None
         kept = set(data_columns(schema)) - {_DASK_INDEX}
-        self._indexes = [field.name for field in schema if field.name not in kept and sql_type(field.type) == "bigint"]
-        self._kinds = {field.name: field.type for field in schema if field.name not in self._indexes}
+        self._kinds: dict[str, Any] = {}
+        for field in schema:
+            if field.name not in kept and sql_type(field.type) == "bigint":
+                self._note(field.name, "skipped, because it is a data frame's unnamed index")
+                continue
+            self._kinds[field.name] = field.type
+            if extension := foreign_extension(field):
+                self._note(field.name, f"the type {extension} has no SQL form, so the column has its internal values")
         types = {name: sql_type(kind) for name, kind in self._kinds.items()}
         types |= {name: found for name, found in self._partition_types().items() if name not in types}
         if not types:
@@ -49,8 +63,7 @@ class ParquetFiles:
         self.row_count = sum(self._counts.values())
 
     def notes(self, types: Sequence[str]) -> Iterator[Omission]:
-        for name in self._indexes:
-            yield Omission(f'{self._root}, column "{name}"', "skipped, because it is a data frame's unnamed index")
+        yield from dict.fromkeys(self._notes)
         for name, target in zip(self.names, types, strict=True):
             can_round = "[ns" in str(self._kinds.get(name)) and target.startswith(("time", "interval"))
             if can_round and self._has_nanoseconds(name):
@@ -73,6 +86,9 @@ class ParquetFiles:
                 return f"{part}, row {row}"
             row -= count
         return str(self._root)
+
+    def _note(self, column: str, reason: str) -> None:
+        self._notes.append(Omission(f'{self._root}, column "{column}"', reason))
 
     def _has_nanoseconds(self, name: str) -> bool:
         batches = (batch for part in self._counts for batch in _batches(part, [name]))
@@ -109,7 +125,8 @@ def _open(path: Path) -> Iterator[Any]:
 
 def _batches(path: Path, columns: list[str] | None = None) -> Iterator[Any]:
     with _open(path) as file:
-        yield from file.iter_batches(_BATCH_ROWS, columns=columns, use_threads=False)
+        indexes = range_indexes(file.schema_arrow, file.metadata.num_rows)
+        yield from with_indexes(file.iter_batches(_BATCH_ROWS, columns=columns, use_threads=False), indexes)
 
 
 def _fields(path: Path, batch: Any, name: str, target: str) -> list[str]:

@@ -52,6 +52,8 @@ class _Planner:
                 self._notes.append(Omission(str(entry.path), "skipped, because it is empty"))
         if not tables:
             hint: str | None = "Save workbooks as CSV. For .txt files, set --format."
+            if any(entry.is_dir() for entry in path.iterdir()):
+                hint = "A subfolder is read only if it has Parquet parts, directly or in folders named column=value."
             raise bad_file(path, "the folder has no CSV, JSON or Parquet file with data", hint)
         if self._unused_types:
             hint = f"The columns are {', '.join(tables[0].columns)}." if len(tables) == 1 else None
