@@ -82,11 +82,25 @@ def type_difference(column: SourceColumn, chosen: str) -> str | None:
         return "bigint unsigned became bigint, which holds the present values but none from 2^63"
     if column.type == "year":
         return "year became smallint, so 99 no longer means 1999"
-    if chosen == "double precision" and column.arguments[1:]:
+    if is_rounded_float(column) and chosen == "double precision":
         return "new values are not rounded to the declared decimal places"
     if column.holds_json:
         return "JSON text became jsonb, which does not keep spacing, key order or duplicate keys"
     return "enum became text with a check, and sorts alphabetically" if column.type == "enum" else None
+
+
+def operand_difference(column: SourceColumn) -> str:
+    """Says how an expression that reads the column can differ, or returns ""."""
+    if "zerofill" in map(str.lower, column.unknown):
+        return f'"{column.name}" has lost the leading zeros of ZEROFILL'
+    if is_rounded_float(column):
+        return f'results and comparisons are not rounded to the decimal places of "{column.name}"'
+    return ""
+
+
+def is_rounded_float(column: SourceColumn) -> bool:
+    """Whether the column has a floating-point type with decimal places, such as double(9,2)."""
+    return column.type in {"float", "double", "real"} and len(column.arguments) > 1
 
 
 def _is_flag(column: SourceColumn) -> bool:

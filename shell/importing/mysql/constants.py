@@ -2,10 +2,14 @@
 
 import re
 from collections.abc import Callable
+from functools import partial
 from typing import Final
+
+from exdbsql.shell.importing.translation.values import duration
 
 ZERO_DATE: Final = b"'0000-00-00"
 NUMBER_TYPES: Final = ("smallint", "integer", "bigint", "numeric", "real", "double")
+TEXT_TYPES: Final = ("text", "varchar", "char")
 MYSQL_LATIN1: Final = "mysql-latin1"
 
 # MySQL's latin1 is Windows-1252, whose five unassigned bytes stand for themselves.
@@ -23,7 +27,13 @@ _ESCAPES: Final = {
 _ESCAPE_BY_QUOTE: Final = {ord("'"): re.compile(rb"(?s)\\.|''"), ord('"'): re.compile(rb'(?s)\\.|""')}
 _TRUTH: Final = {b"true": b"1", b"false": b"0"}
 _BINARY_PREFIXES: Final = (b"0x", b"x'", b"b'")
+_INTEGER: Final = re.compile(rb"-?\d{1,20}")
+_QUOTED_DECIMAL: Final = re.compile(rb"'-?\d+\.\d+'")
 _BACKSLASH: Final = ord("\\")
+
+
+class ConstantError(Exception):
+    """A constant has no certain value in the target's type. The message says what the user can do."""
 
 
 def decode(data: bytes, encoding: str, errors: str = "strict") -> str:
@@ -64,14 +74,29 @@ def converter(source_type: str | None, target_type: str, encoding: str, zone: st
         return lambda constant: str(_bits(constant))
     if target_type.startswith(("date", "timestamp")):
         suffix = f" {zone}" if "tz" in target_type or "with time" in target_type else ""
-        return lambda constant: None if constant.startswith(ZERO_DATE) else text(constant) + suffix
+        return lambda constant: None if constant.startswith(ZERO_DATE) else _whole_date(text(constant)) + suffix
+    if target_type.startswith("interval"):
+        return lambda constant: duration(int(constant)) if _INTEGER.fullmatch(constant) else text(constant)
     if target_type == "uuid" and source_type == "binary":
         return lambda constant: content(constant).hex()
     if target_type.startswith(NUMBER_TYPES):
-        return lambda constant: (
-            str(_bits(constant)) if constant.lower().startswith(_BINARY_PREFIXES) else text(constant)
-        )
+        return partial(_number, source_type, encoding)
     return text
+
+
+def _whole_date(text: str) -> str:
+    if "-00" in text[:10] or text.startswith("0000-"):
+        raise ConstantError(f'"{text}" has a zero year, month or day; --type COLUMN=text keeps such dates')
+    return text
+
+
+def _number(source_type: str | None, encoding: str, constant: bytes) -> str:
+    if constant.lower().startswith(_BINARY_PREFIXES):
+        return str(_bits(constant))
+    # A dump writes the BIT value 49 as '1'. phpMyAdmin also quotes decimals.
+    if source_type is None and constant.startswith(b"'") and not _QUOTED_DECIMAL.fullmatch(constant):
+        raise ConstantError("a quoted value can be digits or a BIT value; dump the table with its CREATE TABLE")
+    return decode(content(constant), encoding)
 
 
 def _bits(constant: bytes) -> int:

@@ -9,6 +9,7 @@ from typing import Final
 
 from sqlglot import exp
 
+from exdbsql.shell.importing.mysql.constants import TEXT_TYPES
 from exdbsql.shell.importing.mysql.functions import has_quotient
 from exdbsql.shell.importing.mysql.operands import ignores_case, is_enum, output_columns, sort_key
 from exdbsql.shell.importing.translation.expressions import Node
@@ -22,7 +23,8 @@ def find_differences(node: Node, *, only_utf8: bool) -> Iterator[str]:
         yield "case, accents and trailing spaces now count where it groups, deduplicates or merges text"
     if ignores_case(_compared(node)):
         yield "accents and trailing spaces now count where it compares or sorts text"
-    if node.key in {"add", "sub", "mul", "div", "sum", "avg"} and has_quotient(node):
+    keeps_digits = node.meta.get("stored as", "").startswith(("double", "real", *TEXT_TYPES))
+    if (keeps_digits or node.key in {"add", "sub", "mul", "div", "sum", "avg"}) and has_quotient(node):
         yield "it calculates with unrounded quotients, so the last digits can differ"
     if node.key == "anonymous" and node.name.lower() in {"length", "octet_length", "md5"} and not only_utf8:
         yield "length and md5 now read all text as UTF-8"

@@ -4,9 +4,10 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from sqlglot import exp
+from sqlglot import ErrorLevel, exp
 
 from exdbsql.shell.importing.mysql.clauses import TOKEN
+from exdbsql.shell.importing.mysql.constants import TEXT_TYPES
 from exdbsql.shell.importing.mysql.differences import COMPARISONS, find_differences
 from exdbsql.shell.importing.mysql.functions import CALLS, RULES, rounded
 from exdbsql.shell.importing.mysql.operands import (
@@ -35,6 +36,7 @@ from exdbsql.shell.importing.translation.templates import build, enclosed, typed
 
 _TYPE: Final = exp.DataType.Type
 _CALL_PREFIX: Final = "mysql_call_"
+_NOW: Final = re.compile(r"(?i)\(?(?:now|current_timestamp)(?:\(\))?\)?")
 _UNCHANGED: Final = frozenset(
     {
         *("select", "from", "table", "tablealias", "identifier", "star", "with", "cte", "group", "order", "limit"),
@@ -66,6 +68,9 @@ class MySQLTranslator(Translator):
         tree = super().parse(hidden)
         for call in tree.find_all(exp.Anonymous):
             call.set("this", call.name.removeprefix(_CALL_PREFIX))
+        for function in tree.find_all(exp.Func):
+            if "start" in function.meta:
+                function.meta["written"] = hidden[function.meta["start"] : function.meta["end"] + 1]
         for cast in tree.find_all(exp.Cast):
             if re.fullmatch(r"(?:CHAR )?CHARACTER SET[ =]utf8\w*", cast.to.sql("mysql")):
                 cast.set("to", exp.DataType.build("text"))
@@ -78,6 +83,8 @@ class MySQLTranslator(Translator):
 
     def value(self, sql: str, table: Relation, type_name: str = "") -> str:
         """Translates an expression whose result is stored as `type_name`."""
+        if type_name.startswith(TEXT_TYPES) and _NOW.fullmatch(sql):
+            sql = "date_format(now(), '%Y-%m-%d %T')"
         tree = self.parse(sql).unnest()
         if isinstance(tree, exp.Anonymous) and tree.name.lower() == "nextval" and tree.expressions:
             database, name = tree.expressions[0].text("table"), tree.expressions[0].name
@@ -93,13 +100,20 @@ class MySQLTranslator(Translator):
             return node
         rule = _RULES.get(node.key)
         if rule is None:
-            raise UntranslatableError(
-                f"{node.sql_name() if isinstance(node, exp.Func) else node.key.upper()} is not translated"
-            )
+            raise UntranslatableError(f"{_construct(node)} is not translated")
         # The result of a string function inherits a case-sensitive collation from any argument.
         exact = node.key in _STRING_FUNCTIONS and any(map(is_exact, node.iter_expressions()))
         result = rule(node)
         return typed(result, EXACT_TEXT) if exact and is_text(result) else result
+
+
+def _construct(node: Node) -> str:
+    """Names a construct without a rule in MySQL's terms. The node may be a part that sqlglot has added to it."""
+    while "written" not in node.meta and node.parent and node.parent.key not in {*_UNCHANGED, *_RULES}:
+        node = node.parent
+    if name := node.meta.get("written"):
+        return f"the function {name.lower()}"
+    return str(node.sql("mysql", unsupported_level=ErrorLevel.IGNORE)).strip()[:60]
 
 
 def _sort_groups(select: Node) -> None:
@@ -269,6 +283,8 @@ def _transparent(node: Node) -> Node:
     elif stored := node.meta.get("stored as"):
         if stored == "boolean":
             return as_condition(node.this)
+        if stored.startswith(TEXT_TYPES):
+            return as_text(node.this)
         return as_number(node.this) if is_boolean(node.this) else node.this
     node.type = node.this.selects[0].type if isinstance(node.this, exp.Select | exp.SetOperation) else node.this.type
     return node

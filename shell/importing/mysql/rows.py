@@ -14,7 +14,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.shell.importing.copy_text import CHUNK_BYTES, NULL, escape
 from exdbsql.shell.importing.mysql.column_types import count_misfits
-from exdbsql.shell.importing.mysql.constants import converter
+from exdbsql.shell.importing.mysql.constants import ConstantError, converter
 from exdbsql.shell.importing.mysql.definitions import SourceTable
 from exdbsql.shell.importing.mysql.script import Script
 from exdbsql.shell.importing.steps import Chunk
@@ -113,6 +113,8 @@ class Rows:
         except UnicodeDecodeError as error:
             problem = f', column "{name}": the text is not valid {reading.encoding}; set --encoding'
             raise self._error(lines[len(fields)], problem) from error
+        except ConstantError as error:
+            raise self._error(lines[len(fields)], f', column "{name}": {error}') from error
         return fields
 
     def _error(self, line: int, problem: str) -> DataError:

@@ -23,9 +23,10 @@ from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
 from exdbsql.shell.importing.mysql.script import DumpError, Script
 from exdbsql.shell.importing.mysql.tables import TargetTable
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Options, Plan, Table
-from exdbsql.shell.importing.translation.expressions import UntranslatableError
+from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError
 from exdbsql.shell.importing.translation.names import Namespace, qualified, quote
-from exdbsql.shell.importing.translation.views import View, translate_views
+from exdbsql.shell.importing.translation.values import noting_losses
+from exdbsql.shell.importing.translation.views import View, omitted_view, translate_views
 
 _CHECK_OPTION: Final = re.compile(r"(?i)(\sWITH\s+(?:CASCADED\s+|LOCAL\s+)?CHECK\s+OPTION)$")
 _CASE_INSENSITIVE: Final = Omission(
@@ -49,7 +50,7 @@ def open_source(path: Path, options: Options) -> Iterator[Plan]:
             plan = _Planner(dump, options).plan()
         except (DumpError, UntranslatableError) as error:
             raise DataError(f"{path}: {error}", sqlstate=sqlstate.BAD_COPY_FILE_FORMAT) from error
-        yield plan
+        yield noting_losses(plan, options)
 
 
 def _reader(file: BufferedReader) -> Callable[[int], bytes]:
@@ -57,6 +58,18 @@ def _reader(file: BufferedReader) -> Callable[[int], bytes]:
     if file.peek(2).startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return codecs.EncodedFile(file, "utf-8", "utf-16").read
     return file.read
+
+
+def _alias_namesakes(tree: Node) -> None:
+    """Gives aliases to tables that differ only in their database."""
+    tables = [table for table in tree.find_all(exp.Table) if table.db and not table.alias]
+    for table in tables:
+        if any(other.name == table.name and other.db != table.db for other in tables):
+            alias = f"{table.db}.{table.name}"
+            table.set("alias", exp.TableAlias(this=exp.to_identifier(alias)))
+            for column in tree.find_all(exp.Column):
+                if (column.db, column.table) == (table.db, table.name):
+                    column.set("table", exp.to_identifier(alias))
 
 
 class _Planner:
@@ -168,7 +181,7 @@ class _Planner:
             try:
                 views.append(self._view(name, view))
             except UntranslatableError as error:
-                yield Omission(subject, str(error))
+                yield omitted_view(self._label(name), error)
             if view.invoker:
                 yield Omission(subject, "SQL SECURITY INVOKER is left out")
         yield from translate_views(views, self._translator, keep_case=self._options.keep_case)
@@ -176,6 +189,7 @@ class _Planner:
     def _view(self, name: SourceName, view: SourceView) -> View:
         query, *check_option = _CHECK_OPTION.split(view.query)
         tree = self._translator.parse(query)
+        _alias_namesakes(tree)
         local = {cte.alias for cte in tree.find_all(exp.CTE)}
         for table in list(tree.find_all(exp.Table)):
             if table.db or table.name not in local:
@@ -194,6 +208,10 @@ class _Planner:
                 yield Omission("time zone", "the dump names none, so its timestamps are read as UTC")
             if not table.columns:
                 yield Omission("rows without CREATE TABLE", "any zero dates become NULL")
+        for name, rows in self._dump.rows.items():
+            if not rows.names:
+                reason = "the dump names no columns, so values go by position; dump with --complete-insert"
+                yield Omission(f'table "{self._label(name)}"', reason)
         for collation in self._collations:
             if not collation.endswith(("nopad_bin", "0900_bin", "binary")):
                 yield _CASE_SENSITIVE if collation.endswith(CASE_SENSITIVE) else _CASE_INSENSITIVE

@@ -9,8 +9,15 @@ from typing import Final
 from sqlglot import exp
 
 from exdbsql.shell.importing.mysql.clauses import Clauses
-from exdbsql.shell.importing.mysql.column_types import DATES, count_misfits, target_type, type_difference
-from exdbsql.shell.importing.mysql.constants import NUMBER_TYPES, converter
+from exdbsql.shell.importing.mysql.column_types import (
+    DATES,
+    count_misfits,
+    is_rounded_float,
+    operand_difference,
+    target_type,
+    type_difference,
+)
+from exdbsql.shell.importing.mysql.constants import NUMBER_TYPES, TEXT_TYPES, ConstantError, converter
 from exdbsql.shell.importing.mysql.definitions import CASE_SENSITIVE, SourceColumn, SourceTable
 from exdbsql.shell.importing.mysql.operands import ENUM_TEXT, EXACT_ENUM_TEXT, EXACT_TEXT
 from exdbsql.shell.importing.mysql.rewrites import MySQLTranslator
@@ -51,13 +58,13 @@ class TargetTable:
         """The table for expressions, with the types that mark how MySQL compares its text."""
         columns, collations = {}, self.source.collations()
         for key, column in self.source.columns.items():
-            name, type_name = self.columns[key]
+            name, type_name, _ = self.columns[key]
             exact = collations.get(key, "binary").endswith(CASE_SENSITIVE)
             if column.type in {"enum", "set"}:
                 type_name = EXACT_ENUM_TEXT if exact else ENUM_TEXT
-            elif type_name.startswith(("text", "varchar", "char")):
+            elif type_name.startswith(TEXT_TYPES):
                 type_name = EXACT_TEXT if exact else "text"
-            columns[column.name] = Column(name, type_name)
+            columns[column.name] = Column(name, type_name, operand_difference(column))
         return Relation(self.name, columns)
 
     def create(self, constraints: list[str]) -> str:
@@ -91,12 +98,15 @@ class TargetTable:
         yield Definition(subject, f"CREATE TRIGGER on_update {event} EXECUTE FUNCTION {function}()")
 
     def _type(self, column: SourceColumn, *, is_key: bool) -> str:
-        # mysqldump leaves out the values of a generated column, so they may be other than 0 and 1.
-        unseen = bool(column.generated) and column.name.lower() not in self.source.misfits
+        unseen = bool(column.generated) and not self._has_values(column)  # Values may be other than 0 and 1.
         chosen = target_type(column, has_misfits=self._has_misfits(column), keep_number=is_key or unseen)
         if difference := type_difference(column, chosen):
             self.differences.append((column.name, difference))
         return chosen
+
+    def _has_values(self, column: SourceColumn) -> bool:
+        """mysqldump leaves out the values of a generated column."""
+        return column.name.lower() in self.source.misfits
 
     def _has_misfits(self, column: SourceColumn) -> bool:
         default = [column.default.encode(errors="surrogateescape")] if _CONSTANT.fullmatch(column.default) else []
@@ -141,16 +151,30 @@ class TargetTable:
             value = self.translator.value(column.default, self.relation, target.type)
             alter = f"ALTER TABLE {qualified(self.name)} ALTER COLUMN {quote(target.name)} SET DEFAULT {value}"
             self.after.append(Definition(self._subject("default of", column), alter))
+        elif column.type == "enum" and column.not_null and column.arguments and target.type.startswith(TEXT_TYPES):
+            yield f"DEFAULT {literal(column.arguments[0])}"  # MySQL's implicit default
 
     def _generation(self, column: SourceColumn, target: Column) -> str:
         for reference in self.translator.parse(column.generated).find_all(exp.Column):
             other = self.source.columns.get(reference.name.lower())
             if other and (other.generated or other.type == "timestamp"):
                 raise UntranslatableError("it reads a generated column or a timestamp")
+            if other and other.type == "float":
+                self._refuse_recomputing(column, f'the dump has only rounded values of "{other.name}"')
+            if other and (difference := operand_difference(other)):
+                self._refuse_recomputing(column, difference)
+        if is_rounded_float(column):
+            self._refuse_recomputing(column, "its result is not rounded to the declared decimal places")
         value = self.translator.value(column.generated, self.relation, target.type)
         if _NOT_IMMUTABLE.search(value):
             raise UntranslatableError("its translation is not immutable")
         return value
+
+    def _refuse_recomputing(self, column: SourceColumn, reason: str) -> None:
+        """Keeps the dump's values of a generated column. If the dump has none, the expression stays, with a note."""
+        if self._has_values(column):
+            raise UntranslatableError(reason)
+        self.translator.differences.add(reason)
 
     def _domain(self, column: SourceColumn, target: Column) -> str | None:
         """Returns the condition that the source's type implies."""
@@ -178,3 +202,5 @@ def _constant_default(column: SourceColumn, target: Column) -> str | None:
         return converter(column.type, target.type, "utf-8", "+00:00")(column.default.encode(errors="surrogateescape"))
     except UnicodeDecodeError as error:
         raise UntranslatableError("it is not valid UTF-8") from error
+    except ConstantError as error:
+        raise UntranslatableError(str(error)) from error

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from sqlglot import exp
+from sqlglot import ErrorLevel, exp
 
 from exdbsql.shell.importing.sqlite.spellings import MIXED, OPAQUE, TIMES, kind_of_type
 from exdbsql.shell.importing.translation.expressions import Node, UntranslatableError
@@ -39,7 +39,8 @@ def is_nocase(node: Node) -> bool:
 
 def refusal(node: Node) -> UntranslatableError:
     """Returns the error for a construct that could give other answers in the target."""
-    return UntranslatableError(f"{node.sql()[:60]} has no translation with the same meaning")
+    sql = node.sql("sqlite", unsupported_level=ErrorLevel.IGNORE)
+    return UntranslatableError(f"{sql[:60]} has no translation with the same meaning")
 
 
 def require_comparable(node: Node) -> None:

@@ -10,6 +10,7 @@ from exdbsql.shell.importing.copy_text import encode_lines, escape, field
 from exdbsql.shell.importing.sqlite.database import Database, reporting
 from exdbsql.shell.importing.sqlite.syntax import quoted
 from exdbsql.shell.importing.steps import Chunk
+from exdbsql.shell.importing.translation.values import duration
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _EPOCH_JULIAN_DAY: Final = 2440587.5
@@ -34,8 +35,8 @@ def _encoders(type_name: str) -> dict[type, Callable[[Any], str]]:
         encoders.update({float: _integer, bytes: field})
     elif type_name == "bytea":
         encoders.update({int: _bytes, float: _bytes, str: _bytes, bytes: field})
-    elif type_name == "interval":
-        encoders[int] = "{} microseconds".format  # as Django stores a duration
+    elif type_name.startswith("interval"):
+        encoders[int] = duration
     return encoders
 
 

@@ -21,7 +21,8 @@ from exdbsql.shell.importing.sqlite.tables import SourceTable, describe_tables, 
 from exdbsql.shell.importing.steps import Definition, Name, Omission, Options, Plan, Table
 from exdbsql.shell.importing.translation.expressions import Translator, UntranslatableError
 from exdbsql.shell.importing.translation.names import Namespace
-from exdbsql.shell.importing.translation.views import View, translate_views
+from exdbsql.shell.importing.translation.values import noting_losses
+from exdbsql.shell.importing.translation.views import View, omitted_view, translate_views
 
 _MAGIC: Final = b"SQLite format 3\0"
 _CITEXT: Final = Definition('extension "citext"', "CREATE EXTENSION IF NOT EXISTS citext", required=True)
@@ -40,7 +41,7 @@ def open_source(path: Path, options: Options) -> Iterator[Plan]:
             if is_dump:
                 restore(database, options.encoding)
             plan = _plan(database, options, "utf-8" if is_dump else options.encoding or "utf-8")
-        yield plan
+        yield noting_losses(plan, options)
 
 
 def _plan(database: Database, options: Options, encoding: str) -> Plan:
@@ -111,7 +112,7 @@ def _views(
             columns = [column for (column,) in database.rows("SELECT name FROM pragma_table_info(?)", name)]
             query = prepared(translator.parse(normalized(split_at(sql, "AS")[1])), folded)
         except (sqlite3.OperationalError, UntranslatableError) as error:
-            yield Omission(subject, str(error))
+            yield omitted_view(name, error)
         else:
             mark_untyped(query, untyped)
             views.append(View(name, Name(None, names.add(name, subject)), query, columns))

@@ -35,6 +35,7 @@ class Column(NamedTuple):
 
     name: str
     type: str
+    difference: str = ""  # how an expression that reads the column can differ from the source
 
 
 class Relation(NamedTuple):
@@ -76,8 +77,7 @@ class Translator:
         root = exp.Paren(this=self._tree(source))
         with _refusals():
             for reference in list(root.find_all(exp.Column)):
-                column = _column(table, reference.name)
-                reference.set("this", exp.to_identifier(column.name))
+                column = _bind(reference, table, self.differences)
                 reference.set("table", None)
                 reference.type = _data_type(column.type)
             annotate_types(root, dialect=self.dialect, overwrite_types=False)
@@ -94,7 +94,7 @@ class Translator:
             spelling = {name.lower(): name for each in used.values() for name in each.columns} | labels
             tree = self._resolved(tree, used)
             names = [spelling.get(name, name) for name in tree.named_selects]
-            _rename(tree, used)
+            _rename(tree, used, self.differences)
             tree = self._rewritten(tree)
             types = [_type_name(each.unalias()) for each in tree.selects]
             return Query(_print(tree), list(map(Column, names, types)))
@@ -141,14 +141,14 @@ class Translator:
         return result
 
 
-def _rename(tree: Node, used: Mapping[str, Relation]) -> None:
+def _rename(tree: Node, used: Mapping[str, Relation], differences: set[str]) -> None:
     """Gives tables and columns their names in the target. Every table has an alias by now, which stays."""
     scopes = traverse_scope(tree)
     for scope in scopes:
         for reference in list(scope.find_all(exp.Column)):
             source = _source(scope, reference.table)
             if isinstance(source, exp.Table) and source.name in used:
-                reference.set("this", exp.to_identifier(_column(used[source.name], reference.name).name))
+                _bind(reference, used[source.name], differences)
     tables = {id(each): each for scope in scopes for each in scope.sources.values() if isinstance(each, exp.Table)}
     for table in tables.values():
         if relation := used.get(table.name):
@@ -160,6 +160,15 @@ def _source(scope: Scope | None, alias: str) -> object:
     while scope and alias not in scope.sources:
         scope = scope.parent
     return scope.sources[alias] if scope else None
+
+
+def _bind(reference: Node, table: Relation | None, differences: set[str]) -> Column:
+    """Gives a reference the name of its column in the target, and records the column's difference."""
+    column = _column(table, reference.name)
+    reference.set("this", exp.to_identifier(column.name))
+    if column.difference:
+        differences.add(column.difference)
+    return column
 
 
 def _column(table: Relation | None, name: str) -> Column:

@@ -35,10 +35,15 @@ def translate_views(
                     yield from visit(pending.pop(name))
             yield from _translate(view._replace(query=tree), translator, Namespace(keep_case=keep_case))
         except UntranslatableError as error:
-            yield Omission(f'view "{view.source_name}"', str(error))
+            yield omitted_view(view.source_name, error)
 
     while pending:
         yield from visit(pending.pop(next(iter(pending))))
+
+
+def omitted_view(source_name: str, error: Exception) -> Omission:
+    """Reports a view that has no translation."""
+    return Omission(f'view "{source_name}"', f"not created: {error}")
 
 
 def _translate(view: View, translator: Translator, names: Namespace) -> Iterator[Definition | Omission]:
@@ -51,5 +56,5 @@ def _translate(view: View, translator: Translator, names: Namespace) -> Iterator
     translator.relations[view.source_name] = Relation(view.name, dict(zip(labels, columns, strict=False)))
     yield Definition(subject, f"CREATE VIEW {qualified(view.name)} ({quote_all(targets)}) AS {query.sql}{view.suffix}")
     if differences:
-        yield Omission(subject, "; ".join(sorted(differences)))
+        yield Omission(subject, "its answers can differ: " + "; ".join(sorted(differences)))
     yield from names.omissions

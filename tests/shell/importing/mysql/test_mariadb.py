@@ -71,7 +71,7 @@ def test_databases_become_schemas(importer, run):
         CREATE DATABASE a; CREATE DATABASE b; CREATE SEQUENCE a.s START 5 INCREMENT 2 NOCACHE;
         CREATE TABLE a.t (id int PRIMARY KEY DEFAULT nextval(a.s)); INSERT INTO a.t VALUES ();
         CREATE TABLE b.t (id int, FOREIGN KEY (id) REFERENCES a.t (id)); INSERT INTO b.t VALUES (5), (5);
-        CREATE VIEW b.v AS SELECT t.id FROM a.t JOIN b.t u ON t.id = u.id;
+        CREATE VIEW b.v AS SELECT a.t.id FROM a.t JOIN b.t ON a.t.id = b.t.id;
     """
     run("mariadb", sql=sql)
     assert list(importer.load(run("mariadb-dump", "--databases", "b", "a", "mysql"))) == ['database "mysql"']
@@ -92,3 +92,18 @@ def test_views_give_the_same_answers(importer, run):
         expected = run("mariadb", "-N", "--raw", "views", sql=f"SELECT * FROM {view}").decode().splitlines()
         found = ["\t".join(map(printed, row)) for row in importer.rows(f"SELECT * FROM {view}")]
         assert sorted(found) == sorted(expected), view
+
+
+def test_generated_values_and_defaults_are_the_same(importer, run):
+    sql = """
+        CREATE DATABASE computed; USE computed;
+        CREATE TABLE t (id int, z int(5) zerofill, f float, label text AS (concat('A', z)) STORED,
+          half double AS (f / 2) STORED, tax double(9,2) AS (id * 1.077) STORED,
+          state enum('new', 'paid') NOT NULL, stamp varchar(30) DEFAULT now());
+        INSERT INTO t (id, z, f) VALUES (1, 42, 1234567);
+    """
+    run("mariadb", sql=sql)
+    importer.load(run("mariadb-dump", "computed"))
+    for query in ("SELECT label, half, tax FROM t", "INSERT INTO t (id) VALUES (2) RETURNING state, length(stamp)"):
+        (row,) = importer.rows(query)
+        assert list(map(printed, row)) == run("mariadb", "-N", "computed", sql=query).decode().split()

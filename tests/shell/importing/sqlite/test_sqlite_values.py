@@ -120,3 +120,11 @@ def test_a_truncated_file_is_refused(migration):
     migration.source.executescript("CREATE TABLE t (v); INSERT INTO t VALUES (zeroblob(50000))")
     with pytest.raises(exdbsql.DataError, match="malformed"):
         migration.dump(migration.path.read_bytes()[:20000])
+
+
+def test_a_narrower_type_is_listed_if_it_changes_a_value(migration):
+    script = "CREATE TABLE t (a, b, c); INSERT INTO t VALUES ('2024-01-01 13:00', 1.235, 1704067200)"
+    assert migration.file(script, types={"a": "date", "b": "numeric(9,2)", "c": "date"}) == {
+        'column "a" of table "t"': "the time of day is discarded, because the column is date",
+        'column "b" of table "t"': "values are rounded, because the column is numeric(9,2)",
+    }

@@ -1,0 +1,75 @@
+"""A value keeps its meaning in the target, or the import reports the change."""
+
+from datetime import timedelta
+
+import pytest
+
+import exdbsql
+
+
+def one_value(declaration, constant):
+    return f"CREATE TABLE t (n int, x {declaration}); INSERT INTO t VALUES (1, NULL), (2, {constant});"
+
+
+def test_an_integer_becomes_an_interval_of_microseconds(importer):
+    importer.load(one_value("bigint", 3600000000), types={"x": "interval"})
+    importer.load("INSERT INTO t VALUES (3, -5), (4, '02:00:00');", append=True, if_exists="append")
+    expected = [None, timedelta(hours=1), timedelta(microseconds=-5), timedelta(hours=2)]
+    assert [x for (x,) in importer.rows("SELECT x FROM t ORDER BY n")] == expected
+
+
+@pytest.mark.parametrize(
+    ("declaration", "target", "kept", "changed", "note"),
+    [
+        ("datetime", "date", "'2024-01-01 00:00:00'", "'2024-01-01 00:00:01'", "time of day"),
+        ("text", "time", "'10:00:00'", "'2024-01-01 10:00:00'", "the date"),
+        ("text", "timestamp", "'2024-01-01 10:00+00:00'", "'2024-01-01 10:00-02:00'", "UTC offset"),
+        ("time(3)", "time(1)", "'10:00:00.500'", "'10:00:00.501'", "rounded"),
+        ("double", "numeric(9,2)", "1.230", "1e-7", "rounded"),
+        ("double", "real", "0.1", "16777217", "rounded"),
+        ("bigint", "float8", 2**53, 2**53 + 1, "rounded"),
+    ],
+)
+def test_a_narrower_type_is_listed_if_it_changes_a_value(importer, declaration, target, kept, changed, note):
+    subject = 'column "x" of table "t"'
+    assert subject not in importer.load(one_value(declaration, kept), types={"x": target})
+    assert note in importer.load(one_value(declaration, changed), append=True, if_exists="append")[subject]
+
+
+def test_rows_without_definitions_can_be_ambiguous(importer):
+    importer.load("CREATE TABLE t (x decimal(9,2));")
+    options = {"append": True, "if_exists": "append"}
+    assert "by position" in importer.load("INSERT INTO t VALUES (0x31);", **options)['table "t"']
+    assert 'table "t"' not in importer.load("INSERT INTO t (x) VALUES ('1.50');", **options)
+    assert importer.rows("SELECT x FROM t ORDER BY x") == [(1.5,), (49,)]
+    with pytest.raises(exdbsql.DataError, match="digits or a BIT value"):
+        importer.load("INSERT INTO t VALUES ('1');", **options)
+
+
+def test_a_partial_date_gets_a_hint(importer):
+    with pytest.raises(exdbsql.DataError, match=r'line 1, column "x": "1980-00-00".*--type COLUMN=text'):
+        importer.load(one_value("date", "'1980-00-00'"))
+
+
+def test_generated_values_that_the_dump_lacks_are_computed_with_a_note(importer):
+    omissions = importer.load("CREATE TABLE t (f float, g double AS (f * 2)); INSERT INTO t (f) VALUES (1.5);")
+    assert "rounded values" in omissions['column "t.g"']
+    assert importer.rows("SELECT g FROM t") == [(3,)]
+
+
+@pytest.mark.parametrize(
+    ("expression", "reason"),
+    [
+        (
+            "sum(d) = 0.3",
+            'its answers can differ: results and comparisons are not rounded to the decimal places of "d"',
+        ),
+        ("concat('A', z)", 'its answers can differ: "z" has lost the leading zeros of ZEROFILL'),
+        ("monthname(day)", "not created: the function monthname is not translated"),
+        ("1 & 2", "not created: 1 & 2 is not translated"),
+    ],
+)
+def test_the_report_tells_omitted_views_from_those_that_differ(importer, expression, reason):
+    table = "CREATE TABLE t (d double(9,2), z int(5) unsigned zerofill, day date);"
+    assert importer.load(f"{table} CREATE VIEW v AS SELECT {expression} FROM t;")['view "v"'] == reason
+    assert importer.rows("SELECT to_regclass('v') IS NULL") == [(reason.startswith("not created"),)]
