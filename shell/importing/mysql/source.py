@@ -150,7 +150,8 @@ class _Planner:
         for key in table.identities:
             largest = rows.largest.get(key, rows.count) if rows else 0
             self._next_values[table.name, table.columns[key].name] = max(table.source.next_value, largest + 1)
-        positions = [position for position, key in enumerate(keys) if key not in table.generated]
+        computed = () if self._options.append else table.generated  # An existing table may not compute them.
+        positions = [position for position, key in enumerate(keys) if key not in computed]
         columns = [table.columns[keys[position]].name for position in positions]
         if rows is None:
             return Table(table.name, create, columns, lambda _: iter(()), lambda _: self._dump.file_name, 0)

@@ -26,6 +26,7 @@ from exdbsql.shell.importing.translation.expressions import Column, Relation, Un
 from exdbsql.shell.importing.translation.names import SYSTEM_COLUMNS, Namespace, literal, qualified, quote
 
 _CONSTANT: Final = re.compile(r"""(?is)['"].*|b'[01]*'|x'[\da-f]*'|0x[\da-f]+|[-+]?\d[-+\d.e]*|true|false""")
+_ARITHMETIC: Final = ("add", "sub", "mul", "div", "intdiv", "mod")
 _NOT_IMMUTABLE: Final = re.compile(r"\b(?:TO_CHAR|CONCAT_WS)\(|CURRENT_|LOCALTIME")
 
 
@@ -161,7 +162,8 @@ class TargetTable:
                 raise UntranslatableError("it reads a generated column or a timestamp")
             if other and other.type == "float":
                 self._refuse_recomputing(column, f'the dump has only rounded values of "{other.name}"')
-            if other and (difference := operand_difference(other)):
+            is_number = reference.parent and reference.parent.key in _ARITHMETIC  # Leading zeros do not count.
+            if other and (difference := operand_difference(other)) and (is_rounded_float(other) or not is_number):
                 self._refuse_recomputing(column, difference)
         if is_rounded_float(column):
             self._refuse_recomputing(column, "its result is not rounded to the declared decimal places")

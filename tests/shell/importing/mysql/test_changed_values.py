@@ -1,7 +1,5 @@
 """A value keeps its meaning in the target, or the import reports the change."""
 
-from datetime import timedelta
-
 import pytest
 
 import exdbsql
@@ -14,8 +12,8 @@ def one_value(declaration, constant):
 def test_an_integer_becomes_an_interval_of_microseconds(importer):
     importer.load(one_value("bigint", 3600000000), types={"x": "interval"})
     importer.load("INSERT INTO t VALUES (3, -5), (4, '02:00:00');", append=True, if_exists="append")
-    expected = [None, timedelta(hours=1), timedelta(microseconds=-5), timedelta(hours=2)]
-    assert [x for (x,) in importer.rows("SELECT x FROM t ORDER BY n")] == expected
+    expected = [None, "01:00:00", "-00:00:00.000005", "02:00:00"]
+    assert [x for (x,) in importer.rows("SELECT x::text FROM t ORDER BY n")] == expected
 
 
 @pytest.mark.parametrize(
@@ -44,6 +42,19 @@ def test_rows_without_definitions_can_be_ambiguous(importer):
     assert importer.rows("SELECT x FROM t ORDER BY x") == [(1.5,), (49,)]
     with pytest.raises(exdbsql.DataError, match="digits or a BIT value"):
         importer.load("INSERT INTO t VALUES ('1');", **options)
+
+
+@pytest.mark.parametrize("existing", ["g int", "g int AS (b * 2)"])
+@pytest.mark.parametrize("definition", ["", "CREATE TABLE t (b int, g int AS (b * 2));"])
+def test_generated_values_reach_an_existing_table(importer, existing, definition):
+    importer.load(f"CREATE TABLE t (b int, {existing});")
+    importer.load(f"{definition} INSERT INTO t (b, g) VALUES (1, 2);", append=True)
+    assert importer.rows("SELECT * FROM t") == [(1, 2)]
+
+
+def test_arithmetic_on_a_zerofill_column_stays_generated(importer):
+    importer.load("CREATE TABLE t (z int(3) zerofill, g int AS (z * 2)); INSERT INTO t VALUES (001, 2);")
+    assert importer.rows("UPDATE t SET z = 4 RETURNING g") == [(8,)]
 
 
 def test_a_partial_date_gets_a_hint(importer):

@@ -18,7 +18,7 @@ class Migration:
     def load(self, path, **options):
         """Returns the reason of each omission by its subject."""
         with open_source(path, Options(**options)) as plan:
-            report = load(self.target, plan)
+            report = load(self.target, plan, only_data=options.get("append", False))
         self.target.execute("COMMIT")
         return {each.subject: each.reason for each in report.omissions}
 

@@ -128,3 +128,9 @@ def test_a_narrower_type_is_listed_if_it_changes_a_value(migration):
         'column "a" of table "t"': "the time of day is discarded, because the column is date",
         'column "b" of table "t"': "values are rounded, because the column is numeric(9,2)",
     }
+
+
+def test_generated_values_reach_an_existing_table(migration):
+    migration.run("CREATE TABLE t (b int, g int); COMMIT")
+    migration.file("CREATE TABLE t (b INT, g INT AS (b * 2)); INSERT INTO t VALUES (1)", append=True)
+    assert migration.rows("SELECT * FROM t") == [(1, 2)]
