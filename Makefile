@@ -40,7 +40,7 @@ $(INSTALLED): pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "exdbsql needs Python 3.11 or later; %s is %s. Set PYTHON=/path/to/python3.11" % (sys.executable, sys.version.split()[0]))'
 	@$(PYTHON) -c 'import venv, ensurepip' || { echo "this Python has no venv module; on Debian: apt-get install python3-venv"; exit 1; }
 	@echo "installing into $(VENV) (once)"
-	@$(PYTHON) -m venv $(VENV)
+	@test -x $(BIN)/python -a -x $(BIN)/pip || $(PYTHON) -m venv $(VENV)
 	@$(PIP_INSTALL) --upgrade pip setuptools
 	@$(PIP_INSTALL) --editable '.[dev]'
 	@$(PIP_INSTALL) --upgrade --no-warn-conflicts --target $(VENV)/released $(RELEASED_LIBRARIES)
@@ -66,7 +66,9 @@ CHECK_TESTS := \
 check: lint types layers
 	$(BIN)/python -m pytest -q -n 2 --dist worksteal $(CHECK_TESTS)
 
-test: lint types layers unit
+# mypy uses one core, so it runs beside the tests.
+test: lint layers
+	@$(MAKE) --no-print-directory --jobs 2 types unit
 
 lint: $(INSTALLED)
 	$(BIN)/ruff check .
