@@ -95,7 +95,7 @@ class Plan:
     after: Sequence[Definition] = ()  # defaults, checks, indexes, foreign keys, views
     # The next value of the sequence of each table and column.
     next_values: Mapping[tuple[Name, str], int] = field(default_factory=dict)
-    omissions: Sequence[Omission] = ()  # `Table.read` can add more
+    omissions: list[Omission] = field(default_factory=list)  # `Table.read` can add more
     # A source in the target's own dialect keeps its order. Its definitions create its tables.
     script: Sequence[Step] = ()
     # The arguments of setval(), by the name of the sequence as SQL.

@@ -1,11 +1,9 @@
 """Plans the import of a data file, or of a folder with one table for each file."""
 
-import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Final
 
 from exdbsql.shell.importing.files.csv_file import CsvFile
 from exdbsql.shell.importing.files.discovery import Input, find_inputs
@@ -14,19 +12,13 @@ from exdbsql.shell.importing.files.reader import EmptyFile, Reader
 from exdbsql.shell.importing.files.text_file import TextFile, bad_file
 from exdbsql.shell.importing.steps import Chunk, Name, Omission, Options, Plan, Table
 from exdbsql.shell.importing.translation.names import SYSTEM_COLUMNS, Namespace, qualified, quote
-
-# Patterns for the type in the file and the type in the table, and the part that COPY discards without an error.
-_LOSSES: Final = (
-    (r"timestamp(tz)?", r"date", "time of day"),
-    (r"timestamp(tz)?", r"time\b.*", "date"),
-    (r"timestamptz", r"time.* without time zone", "UTC offset"),
-)
+from exdbsql.shell.importing.translation.values import noting_losses
 
 
 @contextmanager
 def open_source(path: Path, options: Options) -> Iterator[Plan]:
     """Examines all files. Raises DataError if one is malformed or ambiguous."""
-    yield _Planner(options).plan(path)
+    yield noting_losses(_Planner(options).plan(path), options)
 
 
 class _Planner:
@@ -72,20 +64,12 @@ class _Planner:
             self._notes += reader.notes(types)
         lines = ",\n".join(f"    {quote(column)} {sql_type}" for column, sql_type in zip(columns, types, strict=True))
         create = f"CREATE TABLE {qualified(name)} (\n{lines}\n)"
-        read = partial(self._read_for_existing, entry, reader, types) if self._options.append else reader.read
+        read = partial(self._read_for_existing, reader) if self._options.append else reader.read
         return Table(name, create, columns, read, reader.locate, reader.row_count)
 
-    def _read_for_existing(
-        self, entry: Input, reader: Reader, planned: Sequence[str], types: Sequence[str]
-    ) -> Iterator[Chunk]:
+    def _read_for_existing(self, reader: Reader, types: Sequence[str]) -> Iterator[Chunk]:
         """Also adds the table's notes to the plan, because they depend on the types in the target."""
         self._notes += reader.notes(types)
-        for name, own, target in zip(reader.names, planned, types, strict=True):
-            self._notes += [
-                Omission(f'{entry.path}, column "{name}"', f"the {part} is discarded, because the column is {target}")
-                for wide, narrow, part in _LOSSES
-                if re.fullmatch(wide, own) and re.fullmatch(narrow, target)
-            ]
         return reader.read(types)
 
     def _table_name(self, entry: Input) -> Name:

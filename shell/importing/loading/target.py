@@ -109,6 +109,8 @@ class Target:
         elif definition.fallback is not None:
             self.require(definition.fallback)
             reason += f"; replaced by {definition.fallback.subject}"
+        elif definition.sql.startswith("CREATE "):
+            reason = f"not created: {reason}"
         self.omissions.append(Omission(definition.subject, reason))
 
     def copy(self, table: Table) -> int:

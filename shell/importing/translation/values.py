@@ -28,8 +28,7 @@ def noting_losses(plan: Plan, options: Options) -> Plan:
     """Returns a plan that, while its rows are read, gains a note for each column whose type changes a value."""
     if not (options.types or options.append):
         return plan  # The source has chosen types that hold its values.
-    notes = list(plan.omissions)
-    return replace(plan, tables=[_watched(table, notes) for table in plan.tables], omissions=notes)
+    return replace(plan, tables=[_watched(table, plan.omissions) for table in plan.tables])
 
 
 def _watched(table: Table, notes: list[Omission]) -> Table:

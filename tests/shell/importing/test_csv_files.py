@@ -212,7 +212,8 @@ def test_a_header_that_could_be_data_is_reported(load):
 )
 def test_the_part_that_an_existing_column_discards_is_reported(load, sql_type, stored, lost):
     found = load(column("2024-01-02 03:04+02"), existing=f"id int, v {sql_type}")
-    assert (found.rows, re.findall('column "v": the (.*) is discarded', found.notes)) == ([("1", stored)], lost)
+    parts = re.findall('column "v" of table "t": the (.*) is discarded', found.notes)
+    assert (found.rows, parts) == ([("1", stored)], lost)
 
 
 def test_notes_follow_the_types_of_an_existing_table(load):
