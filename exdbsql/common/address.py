@@ -157,6 +157,15 @@ def is_remote_target(text: str) -> bool:
     return "://" in text
 
 
+def split_url(text: str) -> SplitResult:
+    """Like `urlsplit`, which in newer versions of Python refuses a list of hosts with an IPv6 address."""
+    found = re.match(r"\w+://(?:[^/?#]*@)?([^/?#\s]*)(?=[/?#]|$)", text)
+    if found is None:
+        return urlsplit(text)
+    parts = urlsplit(text[: found.start(1)] + text[found.end(1) :])
+    return parts._replace(netloc=parts.netloc + found[1])
+
+
 def parse_target(text: str) -> Target:
     """Read an ``exdb://``, ``postgresql://`` or ``postgres://`` target.
 
@@ -164,7 +173,7 @@ def parse_target(text: str) -> Target:
         InterfaceError: another scheme, or a bad address in it.
     """
     try:
-        parts = urlsplit(text)
+        parts = split_url(text)
     except ValueError:  # its message may quote the password
         parts = None
     if parts is not None and parts.scheme not in (SCHEME, *LIBPQ_SCHEMES):

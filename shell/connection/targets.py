@@ -16,7 +16,7 @@ import sys
 import warnings
 from collections.abc import Iterator
 from dataclasses import replace
-from urllib.parse import quote, urlencode, urlsplit
+from urllib.parse import quote, urlencode
 
 import exdbsql
 from exdbsql.common.address import (
@@ -26,6 +26,7 @@ from exdbsql.common.address import (
     paired_addresses,
     parse_address,
     parse_target,
+    split_url,
 )
 from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
@@ -76,7 +77,7 @@ def server_url(target: str | None, host: str | None, port: str | None, user: str
 
 def link_to_database(current: Link, name: str, *, read_only: bool) -> Link:
     """An unopened link to another database at the same place, with the same login."""
-    parts, session = urlsplit(current.url()), current.session
+    parts, session = split_url(current.url()), current.session
     if parts.netloc:
         url = parts._replace(path="/" + quote(name, safe="")).geturl()
         return _remote_link(str(parse_target(url)), url, read_only)
@@ -106,7 +107,7 @@ def links_to_node(current: Link, node: int, *, read_only: bool) -> Iterator[Link
     members = {row[0]: row[1] for row in rows}
     if node not in members:
         raise InterfaceError(f"the cluster has no node {node}", hint="SHOW NODES lists the members.")
-    parts, own = urlsplit(current.url()), members.get(current.description[1])
+    parts, own = split_url(current.url()), members.get(current.description[1])
     login, at, hosts = parts.netloc.rpartition("@")
     candidates = hosts.split(",") if hosts else []
     if len(candidates) == 1 and own not in (None, members[node]):
@@ -125,7 +126,7 @@ def _remote_link(shown: str, url: str, read_only: bool) -> Link:
         user = parse_target(url).user or SUPERUSER
         password = read_password(f"Password for user {user}: ")
         if password:
-            parts = urlsplit(url)
+            parts = split_url(url)
             login = f"{quote(user, safe='')}:{quote(password, safe='')}"
             url = parts._replace(netloc=f"{login}@{parts.netloc.rpartition('@')[2]}").geturl()
         return bool(password)

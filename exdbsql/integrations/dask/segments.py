@@ -5,9 +5,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Any
-from urllib.parse import urlsplit
 
-from exdbsql.common.address import is_remote_target, parse_target
+from exdbsql.common.address import is_remote_target, parse_target, split_url
 from exdbsql.common.result import ColumnInfo
 from exdbsql.connecting import connect
 from exdbsql.dbapi.connection import Connection
@@ -99,7 +98,7 @@ def _listed_nodes(url: str, table: str, cluster: int) -> dict[int, str]:
     """The nodes that the URL names. Behind a port mapping, they have other addresses than those they listen on."""
     urls: dict[int, str] = {}
     for address in parse_target(url).addresses:
-        own = _with_host(url, str(address)) if urlsplit(url).netloc else url
+        own = _with_host(url, str(address)) if split_url(url).netloc else url
         with suppress(OperationalError), closing(_connect(own)) as connection:
             node, description = _describe(connection, table)
             if description["cluster"] == cluster:
@@ -108,7 +107,7 @@ def _listed_nodes(url: str, table: str, cluster: int) -> dict[int, str]:
 
 
 def _with_host(url: str, address: str) -> str:
-    parts = urlsplit(parse_target(url).url)
+    parts = split_url(parse_target(url).url)
     login, at, _ = parts.netloc.rpartition("@")
     return parts._replace(netloc=f"{login}{at}{address}").geturl()
 

@@ -14,6 +14,7 @@ from exdbsql.common.address import parse_target
     ("url", "shown"),
     [
         ("postgres://ann:secret@a:1,[::1]/shop", "postgres://ann@a:1,[::1]:5432/shop"),
+        ("exdb://[::1]:1,[::2]:2/shop", "exdb://[::1]:1,[::2]:2/shop"),
         ("postgresql://x/y?host=a,b&port=7&user=ann&password=s%40&dbname=d&keepalives=1", "postgresql://ann@a:7,b:7/d"),
     ],
 )
