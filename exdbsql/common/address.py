@@ -158,8 +158,8 @@ def is_remote_target(text: str) -> bool:
 
 
 def split_url(text: str) -> SplitResult:
-    """Like `urlsplit`, which in newer versions of Python refuses a list of hosts with an IPv6 address."""
-    found = re.match(r"\w+://(?:[^/?#]*@)?([^/?#\s]*)(?=[/?#]|$)", text)
+    """Split a URL that may list several hosts. Newer versions of `urlsplit` refuse IPv6 addresses in such a list."""
+    found = re.match(r"\w+://(?:[^/?#]*@)?((?:\[[\w:.%-]+\]|[^\[\]/?#@\s])*)(?=[/?#]|$)", text)
     if found is None:
         return urlsplit(text)
     parts = urlsplit(text[: found.start(1)] + text[found.end(1) :])

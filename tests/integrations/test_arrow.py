@@ -149,6 +149,9 @@ def test_a_named_range_index_fills_its_column(con):
     for name in ("id", "other"):
         con.cursor().insert_arrow("t", pd.DataFrame({"v": [7, 8]}, pd.RangeIndex(100, 102, name=name)))
     assert con.execute("SELECT * FROM t ORDER BY id").fetchall() == [(1, 7), (2, 8), (100, 7), (101, 8)]
+    frame = pd.DataFrame({"v": [2, 1]}, pd.RangeIndex(200, 202, name="id"))
+    con.cursor().insert_arrow("t", pa.table(frame).sort_by("v"))
+    assert con.execute("SELECT id FROM t WHERE v < 3 ORDER BY v").fetchall() == [(3,), (4,)]
 
 
 def test_a_failed_insert_loads_nothing(con):

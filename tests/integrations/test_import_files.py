@@ -125,3 +125,9 @@ def test_a_map_that_repeats_a_key_is_refused(tmp_path):
     pq.write_table(pa.table({"v": values}), path := tmp_path / "a.parquet")
     with pytest.raises(DataError, match='column "v": .* repeats a key'):
         imported(path)
+
+
+def test_a_lost_time_zone_is_reported(tmp_path):
+    pq.write_table(pa.table({"v": pa.array([0], pa.timestamp("ms", "Asia/Tokyo"))}), path := tmp_path / "a.parquet")
+    assert "Asia/Tokyo are converted to UTC" in imported(path, "v timestamp").notes
+    assert not imported(path, "v timestamptz").notes

@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from exdbsql.dbapi.arrow import from_array
 from exdbsql.shell.importing.files.fields import array_element
+from exdbsql.shell.importing.translation.values import integer
 
 # isort: split
 import pyarrow as pa  # after `dbapi.arrow`, which explains a missing package
@@ -91,15 +92,10 @@ def to_texts(array: Any, target: str) -> Sequence[str | None]:
     if own == "timestamptz":  # in UTC, because Arrow prints no seconds of an offset and needs a zone database
         return [text and text + "+00" for text in to_texts(array.cast(pa.timestamp(kind.unit)), target)]
     if pa.types.is_floating(kind) and _INTEGER.fullmatch(target):  # pandas stores integers with nulls as floats
-        return [None if value is None else _whole(value) for value in from_array(array.cast(pa.float64()))]
+        return [None if value is None else integer(value) for value in from_array(array.cast(pa.float64()))]
     if own == "real":
         array = array.cast(pa.float64() if target == "double precision" else pa.float32())
     return from_array(array.cast(pa.large_string()))
-
-
-def _whole(value: float) -> str:
-    """A fraction keeps its digits, so that COPY refuses it."""
-    return str(int(value) if value.is_integer() else value)
 
 
 def _duration(count: int, unit: str) -> str:

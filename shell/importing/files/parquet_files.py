@@ -65,6 +65,10 @@ class ParquetFiles:
     def notes(self, types: Sequence[str]) -> Iterator[Omission]:
         yield from dict.fromkeys(self._notes)
         for name, target in zip(self.names, types, strict=True):
+            zone = getattr(self._kinds.get(name), "tz", None) or "UTC"
+            if zone != "UTC" and target.startswith(("date", "time")) and not ("tz" in target or "with time" in target):
+                reason = f"times in {zone} are converted to UTC, because the column is {target}"
+                yield Omission(f'{self._root}, column "{name}"', reason)
             can_round = "[ns" in str(self._kinds.get(name)) and target.startswith(("time", "interval"))
             if can_round and self._has_nanoseconds(name):
                 reason = f"nanoseconds are rounded to microseconds; --type {name}=text keeps them"

@@ -27,7 +27,7 @@ _ESCAPES: Final = {
 _ESCAPE_BY_QUOTE: Final = {ord("'"): re.compile(rb"(?s)\\.|''"), ord('"'): re.compile(rb'(?s)\\.|""')}
 _TRUTH: Final = {b"true": b"1", b"false": b"0"}
 _BINARY_PREFIXES: Final = (b"0x", b"x'", b"b'")
-_INTEGER: Final = re.compile(rb"-?\d{1,20}")
+_INTEGER: Final = re.compile(r"-?[0-9]{1,20}")
 _QUOTED_DECIMAL: Final = re.compile(rb"'-?\d+\.\d+'")
 _BACKSLASH: Final = ord("\\")
 
@@ -76,7 +76,7 @@ def converter(source_type: str | None, target_type: str, encoding: str, zone: st
         suffix = f" {zone}" if "tz" in target_type or "with time" in target_type else ""
         return lambda constant: None if constant.startswith(ZERO_DATE) else _whole_date(text(constant)) + suffix
     if target_type.startswith("interval"):
-        return lambda constant: duration(int(constant)) if _INTEGER.fullmatch(constant) else text(constant)
+        return lambda constant: duration(int(value)) if _INTEGER.fullmatch(value := text(constant)) else value
     if target_type == "uuid" and source_type == "binary":
         return lambda constant: content(constant).hex()
     if target_type.startswith(NUMBER_TYPES):

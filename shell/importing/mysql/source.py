@@ -158,6 +158,10 @@ class _Planner:
         for key, column in table.source.columns.items():
             if key not in keys and column.default.endswith((")", "TIMESTAMP")):
                 raise DumpError(f'the rows of "{name[1]}" lack column "{column.name}", whose default is not a constant')
+            if key not in keys and column.generated and self._options.append:
+                table.differences.append(
+                    (column.name, "the dump lacks the generated values; the target must compute them")
+                )
         return Table(table.name, create, columns, partial(rows.read, positions), rows.locate, rows.count)
 
     def _after(self) -> Iterator[Definition | Omission]:

@@ -161,18 +161,18 @@ class TargetTable:
             if other and (other.generated or other.type == "timestamp"):
                 raise UntranslatableError("it reads a generated column or a timestamp")
             if other and other.type == "float":
-                self._refuse_recomputing(column, f'the dump has only rounded values of "{other.name}"')
+                self._recomputing_differs(column, f'the dump has only rounded values of "{other.name}"')
             is_number = reference.parent and reference.parent.key in _ARITHMETIC  # Leading zeros do not count.
             if other and (difference := operand_difference(other)) and (is_rounded_float(other) or not is_number):
-                self._refuse_recomputing(column, difference)
+                self._recomputing_differs(column, difference)
         if is_rounded_float(column):
-            self._refuse_recomputing(column, "its result is not rounded to the declared decimal places")
+            self._recomputing_differs(column, "its result is not rounded to the declared decimal places")
         value = self.translator.value(column.generated, self.relation, target.type)
         if _NOT_IMMUTABLE.search(value):
             raise UntranslatableError("its translation is not immutable")
         return value
 
-    def _refuse_recomputing(self, column: SourceColumn, reason: str) -> None:
+    def _recomputing_differs(self, column: SourceColumn, reason: str) -> None:
         """Keeps the dump's values of a generated column. If the dump has none, the expression stays, with a note."""
         if self._has_values(column):
             raise UntranslatableError(reason)

@@ -10,7 +10,7 @@ from exdbsql.shell.importing.copy_text import encode_lines, escape, field
 from exdbsql.shell.importing.sqlite.database import Database, reporting
 from exdbsql.shell.importing.sqlite.syntax import quoted
 from exdbsql.shell.importing.steps import Chunk
-from exdbsql.shell.importing.translation.values import duration
+from exdbsql.shell.importing.translation.values import duration, integer
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _EPOCH_JULIAN_DAY: Final = 2440587.5
@@ -32,7 +32,7 @@ def _encoders(type_name: str) -> dict[type, Callable[[Any], str]]:
     if type_name.startswith("timestamp") or type_name == "date":
         encoders.update({int: _moment, float: _moment})
     elif type_name in ("smallint", "integer", "bigint", "boolean"):
-        encoders.update({float: _integer, bytes: field})
+        encoders.update({float: integer, bytes: field})
     elif type_name == "bytea":
         encoders.update({int: _bytes, float: _bytes, str: _bytes, bytes: field})
     elif type_name.startswith("interval"):
@@ -42,10 +42,6 @@ def _encoders(type_name: str) -> dict[type, Callable[[Any], str]]:
 
 def _text(value: bytes) -> str:
     return escape(value.decode(errors="surrogateescape"))
-
-
-def _integer(value: float) -> str:
-    return repr(int(value) if value.is_integer() else value)
 
 
 def _bytes(value: str | float) -> str:

@@ -15,13 +15,18 @@ _ROUNDED: Final = "values are rounded"
 _DISCARDED: Final = (
     (r"date", r"\d[ T][0:.]*[1-9]", "the time of day is discarded"),
     (r"time\b.*", r"\d-\d\d-\d", "the date is discarded"),
-    (r"time.* without time zone", r":[\d.]+ ?[-+][0:]*[1-9]", "the UTC offset is discarded"),
+    (r"time.* without time zone", r":[\d.]+ ?([-+][0:]*[1-9]|(?!UTC|GMT)[A-Za-z]{3})", "the UTC offset is discarded"),
 )
 
 
 def duration(number: int) -> str:
     """Returns an integer as an interval. Django stores a duration in microseconds."""
     return f"{number} microseconds"
+
+
+def integer(value: float) -> str:
+    """Returns a float as input for an integer column. A fraction keeps its digits, so that COPY refuses it."""
+    return repr(int(value) if value.is_integer() else value)
 
 
 def noting_losses(plan: Plan, options: Options) -> Plan:
@@ -52,8 +57,8 @@ def _losses(type_name: str) -> Iterator[tuple[str, Callable[[str], object]]]:
     for types, part, loss in _DISCARDED:
         if re.fullmatch(types, type_name):
             yield loss, re.compile(part).search
-    if precision := re.match(r"(?:time|interval).*\((\d)\)", type_name):
-        yield _ROUNDED, re.compile(rf"\.\d{{{precision[1]}}}0*[1-9]").search
+    if precision := re.match(r"(?:time|interval)(?:.*\((\d)\))?", type_name):
+        yield _ROUNDED, re.compile(rf"\.\d{{{precision[1] or 6}}}0*[1-9]").search
     elif scale := re.fullmatch(r"numeric\(\d+,(-?\d+)\)", type_name):
         yield _ROUNDED, partial(_is_rounded, partial(_fits_scale, int(scale[1])))
     elif type_name in ("real", "double precision"):

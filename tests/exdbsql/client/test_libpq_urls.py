@@ -38,6 +38,11 @@ def test_a_refusal_does_not_show_the_password(rest):
     assert "secret" not in str(caught.value)
 
 
+def test_a_bracket_in_a_password_is_not_taken_for_a_host():
+    with pytest.raises(exdbsql.InterfaceError, match="invalid URL 'exdb://u@h/db'"):
+        parse_target("exdb://u:p@se[c/ret@h/db")
+
+
 def test_a_refusal_names_the_variable_that_set_the_option(monkeypatch):
     monkeypatch.setenv("PGSSLCRL", "revoked.pem")
     with pytest.raises(exdbsql.InterfaceError, match="'sslcrl' in PGSSLCRL"):

@@ -11,8 +11,8 @@ def one_value(declaration, constant):
 
 def test_an_integer_becomes_an_interval_of_microseconds(importer):
     importer.load(one_value("bigint", 3600000000), types={"x": "interval"})
-    importer.load("INSERT INTO t VALUES (3, -5), (4, '02:00:00');", append=True, if_exists="append")
-    expected = [None, "01:00:00", "-00:00:00.000005", "02:00:00"]
+    importer.load("INSERT INTO t VALUES (3, -5), (4, '02:00:00'), (5, '7000000');", append=True, if_exists="append")
+    expected = [None, "01:00:00", "-00:00:00.000005", "02:00:00", "00:00:07"]
     assert [x for (x,) in importer.rows("SELECT x::text FROM t ORDER BY n")] == expected
 
 
@@ -22,6 +22,8 @@ def test_an_integer_becomes_an_interval_of_microseconds(importer):
         ("datetime", "date", "'2024-01-01 00:00:00'", "'2024-01-01 00:00:01'", "time of day"),
         ("text", "time", "'10:00:00'", "'2024-01-01 10:00:00'", "the date"),
         ("text", "timestamp", "'2024-01-01 10:00+00:00'", "'2024-01-01 10:00-02:00'", "UTC offset"),
+        ("text", "timestamp", "'2024-01-01 10:00 PM'", "'2024-01-01 10:00 EST'", "UTC offset"),
+        ("text", "time", "'10:00:00.1234560'", "'10:00:00.1234567'", "rounded"),
         ("time(3)", "time(1)", "'10:00:00.500'", "'10:00:00.501'", "rounded"),
         ("double", "numeric(9,2)", "1.230", "1e-7", "rounded"),
         ("double", "real", "0.1", "16777217", "rounded"),
@@ -50,6 +52,12 @@ def test_generated_values_reach_an_existing_table(importer, existing, definition
     importer.load(f"CREATE TABLE t (b int, {existing});")
     importer.load(f"{definition} INSERT INTO t (b, g) VALUES (1, 2);", append=True)
     assert importer.rows("SELECT * FROM t") == [(1, 2)]
+
+
+def test_generated_values_that_an_existing_table_does_not_get_are_listed(importer):
+    importer.load("CREATE TABLE t (b int, g int);")
+    notes = importer.load("CREATE TABLE t (b int, g int AS (b * 2)); INSERT INTO t (b) VALUES (1);", append=True)
+    assert "the dump lacks the generated values" in str(notes)
 
 
 def test_arithmetic_on_a_zerofill_column_stays_generated(importer):
