@@ -6,6 +6,8 @@
 3. The commit index and the hash of outcomes are included in each save, and saved alone shortly after the last one. A
    restarted node can then show its rows without other nodes. Safety does not depend on this.
 4. Saved state includes the cluster id, so a node that loses only its membership file can continue.
+5. The first vote is saved before the marker says that the node has voted. In the other order, a crash between the two
+   would look like a lost disk, and the bootstrap could wait forever.
 """
 
 from __future__ import annotations
@@ -31,6 +33,8 @@ class Persistence:
         """What the disk knows to be committed."""
         self._saved_ms = 0
         self._outcomes: OutcomeMark | None = None
+        self.marker = core.config.marker
+        """The marker that the host was last told to write."""
 
     def load(self) -> bool:
         """Load the saved state, and return whether the node can continue from it."""
@@ -70,6 +74,13 @@ class Persistence:
         if c.role != LEADER or c.unsaved_from is None or c.hard_changed or c.marker or c.events:
             return False
         return all(isinstance(message, Append) for _, message in c.out)
+
+    def precedes_marker(self) -> bool:
+        """Whether the pending marker ends the phase `founded`, and must therefore follow the save (rule 5)."""
+        old, new = self.marker, self.core.marker
+        if old is None or new is None or self.core.remove_marker:
+            return False
+        return old.founding and not new.founding and old.cluster == new.cluster
 
     def take(self, outcome_mark: Callable[[], OutcomeMark | None], *, last: bool = False) -> Save | None:
         """Return a durable node's unsaved state. `last` marks the final save before shutdown."""

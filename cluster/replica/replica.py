@@ -158,6 +158,11 @@ class Replica:
                 self.has_ready = True
             elif not (core.remove_marker and core.unsaved_snapshot and applier.missed):  # a state that nobody holds
                 save = core.persistence.take(applier.outcome_mark)
+            if core.marker is not None:
+                if save is not None and core.persistence.precedes_marker():
+                    self.has_ready = True  # the next turn has the marker and the messages
+                    return Ready(None, save, False, [], [], [])
+                core.persistence.marker = core.marker
         ready = Ready(core.marker, save, core.remove_marker, core.out, applier.outcomes, core.events)
         if core.remove_marker:
             core.holds_what_it_promised = False  # the disk stays erased

@@ -69,3 +69,38 @@ def test_a_leader_may_lose_entries_that_it_has_sent() -> None:
         crash_between_sending_and_saving(seed)
     with pytest.raises(Violation, match="without saving"):
         crash_between_sending_and_saving(0, broken_disks.replies_before_it_saves)
+
+
+class InterruptedBootstrap(World):
+    """Nodes lose power during the turn in which they first vote."""
+
+    def turn(self, node) -> None:
+        if self.faults and node.up and node.marker and node.marker.founding and node.replica.core.term:
+            node.doom = self.rng.choice([None, None, 0, 1, 1, 2, 3])
+        super().turn(node)
+
+    def post(self, sender, to, message) -> None:
+        node = self.nodes[sender]
+        if node.replica.core.term and node.marker and node.marker.founding:
+            raise Violation(f"node {sender} sends before its marker says that it has voted")
+        super().post(sender, to, message)
+
+
+def interrupt_the_bootstrap(seed: int) -> None:
+    ranks = [(1, 1), (1, 1, 1), (2, 1, 1, 1), (1, 1, 1, 1, 1)][seed % 4]
+    world = InterruptedBootstrap(seed, gentle=True, ranks=ranks, disks=True)
+    for node in world.nodes:
+        world.start(node)
+    world.run_until(1000)
+    for node in world.nodes:
+        world.crash(node)
+    world.settle()
+
+
+def test_a_bootstrap_survives_a_power_cut(monkeypatch: pytest.MonkeyPatch) -> None:
+    for seed in range(80):
+        interrupt_the_bootstrap(seed)
+    monkeypatch.setattr("exdbsql.cluster.core.persistence.Persistence.precedes_marker", lambda _: False)
+    with pytest.raises(Violation, match="not at rest"):
+        for seed in range(80):
+            interrupt_the_bootstrap(seed)
