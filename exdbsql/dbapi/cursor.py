@@ -256,7 +256,7 @@ class Cursor:
         target = ".".join(map(quote_name, (table,) if schema is None else (schema, table)))
         stored = stored_columns(self.connection, target)
         # An Arrow table keeps the metadata of its frame even after a sort, so only a frame's own index is trusted.
-        is_frame = hasattr(data, "index")
+        is_frame = reader.schema.pandas_metadata and hasattr(type(data), "index")
         indexes = range_indexes(reader.schema, len(data), stored) if is_frame else {}
         names = [*data_columns(reader.schema), *indexes]
         columns = match_columns(names, stored)

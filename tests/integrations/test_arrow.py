@@ -154,6 +154,13 @@ def test_a_named_range_index_fills_its_column(con):
     assert con.execute("SELECT id FROM t WHERE v < 3 ORDER BY v").fetchall() == [(3,), (4,)]
 
 
+def test_a_relation_with_a_column_named_index_is_read_once(con):
+    con.execute("CREATE TABLE t (index bigint)")
+    with duckdb.connect() as duck:
+        con.cursor().insert_arrow("t", duck.sql("SELECT range AS index FROM range(5000)"))
+    assert con.execute("SELECT count(*) FROM t").fetchone() == (5000,)
+
+
 def test_a_failed_insert_loads_nothing(con):
     con.execute("CREATE TEMPORARY TABLE t (id smallint PRIMARY KEY)")
     for data, message in [
