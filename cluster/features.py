@@ -39,6 +39,9 @@ OUTCOME_HASHES: Final = 3
 STAGED_COMMITS: Final = 3
 """Commits that travel in parts, and the summary of the certification history."""
 
+REFUSES_OLD_PEERS: Final = 3
+"""A node that supports this level serves no peer below `LOWEST_LEVEL`."""
+
 SITE_LINKS: Final = 3
 """Connections with a node that cannot be dialled. Only the peer needs this level."""
 
@@ -51,7 +54,10 @@ PARTIAL_REPLICAS: Final = 3
 SYSTEM_ROWS: Final = 3
 """Entries and snapshots may have rows of the system tables."""
 
-SUPPORTED_LEVEL: Final = 3
+LEVEL_4_DDL: Final = 4
+"""Definitions that a node of level 3 cannot read or applies differently (:mod:`exdbsql.engine.compat.level_3`)."""
+
+SUPPORTED_LEVEL: Final = 4
 """The highest level of this version. A level includes all lower ones."""
 
 VERSION: Final = f"{PACKAGE_VERSION}+level{SUPPORTED_LEVEL}"

@@ -22,7 +22,8 @@ COMMIT = "e820670"
 LEVEL_1_COMMIT = "2b5eeb6c"
 """The release of feature level 1, which has row locks but no weak table locks."""
 LEVEL_2_COMMIT = "9c5b04e6"
-"""The latest release, of feature level 2."""
+LEVEL_3_COMMIT = "c407822d"
+"""The latest release."""
 ROOT = Path(__file__).parent.parent
 LIBRARIES = Path(sys.prefix, "released")
 """make installs here the versions of libraries that the releases require."""

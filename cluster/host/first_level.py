@@ -5,14 +5,14 @@ connect to it. Any other log below `LOWEST_LEVEL` gets that level, so that its m
 node proposes that entry, because a leader of release 0.2.0 is content with level 1.
 
 Such a leader may also serve a member that is too old, and the activation would stop that member. It therefore waits
-while one is known. A leader of this version serves none, so an old member that is down does not delay it.
+while one is known. A leader of a later release serves none, so an old member that is down does not delay it.
 """
 
 from collections.abc import Callable
 from functools import partial
 
 from exdbsql.cluster.core.entries import COMMAND
-from exdbsql.cluster.features import LOWEST_LEVEL, SUPPORTED_LEVEL, MemberLevels
+from exdbsql.cluster.features import LOWEST_LEVEL, REFUSES_OLD_PEERS, MemberLevels
 from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.replica.status import ReplicaStatus
 
@@ -34,7 +34,7 @@ class FirstLevel:
             return ""
         members = [member.node_id for member in status.members]
         too_old = self._levels.below(LOWEST_LEVEL, members)
-        if too_old and (status.leader is None or self._levels.lacking(SUPPORTED_LEVEL, [status.leader])):
+        if too_old and (status.leader is None or self._levels.lacking(REFUSES_OLD_PEERS, [status.leader])):
             return f"nodes {too_old} to be upgraded or removed: they do not support feature level {LOWEST_LEVEL}"
         is_new = not too_old and self._is_new()
         if not self._is_proposing and (status.leader == self._replica.core.id or not is_new):

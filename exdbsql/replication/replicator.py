@@ -23,7 +23,14 @@ from math import inf
 from time import monotonic
 from typing import Any, Final
 
-from exdbsql.cluster.features import ENTRY_INDEX_KEYS, LEVEL_3_DDL, LOCK_EPOCHS, STAGED_COMMITS, STORED_READS
+from exdbsql.cluster.features import (
+    ENTRY_INDEX_KEYS,
+    LEVEL_3_DDL,
+    LEVEL_4_DDL,
+    LOCK_EPOCHS,
+    STAGED_COMMITS,
+    STORED_READS,
+)
 from exdbsql.cluster.host.node import COMMAND_LIMIT, too_large
 from exdbsql.cluster.locks.client import CommitLocks
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
@@ -32,6 +39,7 @@ from exdbsql.cluster.state_machine import transaction_id as proposal_id
 from exdbsql.cluster.threads.fibers import Fibers, holding, within_statement
 from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
+from exdbsql.engine.compat.level_3 import level_4_forms
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.txn.commits import PreparedCommit
@@ -516,7 +524,10 @@ class Replication:
         """The state machine learns of an activation only with the next entry, so the engine is told here."""
         if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
             self.prefer_level(ENTRY_INDEX_KEYS)
-        if (catalog := transaction.catalog) is not None and self.node.feature_level < LEVEL_3_DDL:
+        if (catalog := transaction.catalog) is not None and self.node.feature_level < LEVEL_4_DDL:
+            for form in level_4_forms(catalog.dictionary):
+                self.node.require_level(LEVEL_4_DDL, form)
+        if catalog is not None and self.node.feature_level < LEVEL_3_DDL:
             from exdbsql.engine.compat.level_2.gate import newer_forms  # Only a cluster in an upgrade needs it.
 
             for form in newer_forms(catalog.base, catalog.dictionary):

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
-from released import MixedCluster
+from released import LEVEL_3_COMMIT, MixedCluster
 
 import loopback
 from exdbsql.backup.information import ScheduleStatus
@@ -75,6 +75,7 @@ def test_a_cluster_with_a_released_member(tmp_path):
         return [member[field] for member in read(cluster.address(node))["cluster"]["members"]]
 
     cluster = MixedCluster(tmp_path)
+    cluster.commit = LEVEL_3_COMMIT
     cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (k integer PRIMARY KEY);", is_disk=False)
     cluster.upgraded = {0, 1}
     with (tmp_path / "node1.toml").open("a") as config:
@@ -89,7 +90,7 @@ def test_a_cluster_with_a_released_member(tmp_path):
         for node in range(3):
             cluster.wait_ready(node)
         eventually(lambda: members(0, "lag_entries") == members(1, "lag_entries") == [0, 0, 0])
-        assert members(0, "version") == members(1, "version") == [VERSION, VERSION, VERSION.replace("level3", "level2")]
+        assert members(0, "version") == members(1, "version") == [VERSION, VERSION, "0.3.0+level3"]
 
         cluster.pause(2)
         eventually(lambda: any(members(1, "is_leader")[:2]))

@@ -45,8 +45,10 @@ def test_a_new_cluster_starts_at_the_current_level_without_all_members(tmp_path,
         eventually(lambda: "node 2 supports only level 2" in reasons(cluster, 0), "the older node is refused")
 
 
-@pytest.mark.parametrize("statement", ["ALTER CLUSTER UPGRADE", "CREATE TABLE u (a integer)"])
-def test_a_level_waits_for_all_members_and_a_statement(tmp_path, announced, statement):
+@pytest.mark.parametrize(
+    ("statement", "level"), [("ALTER CLUSTER UPGRADE", SUPPORTED_LEVEL), ("CREATE TABLE u (a integer)", 3)]
+)
+def test_a_level_waits_for_all_members_and_a_statement(tmp_path, announced, statement, level):
     announced[2] = 2
     with nodes(tmp_path, (2, 1, 1), is_disk=True) as cluster:
         connection = cluster.connect(0)
@@ -69,7 +71,7 @@ def test_a_level_waits_for_all_members_and_a_statement(tmp_path, announced, stat
         connection = cluster.connect(1)
         connection.autocommit = True
         connection.execute(statement)
-        assert cluster.node(1).feature_level == SUPPORTED_LEVEL
+        assert cluster.node(1).feature_level == level
 
 
 def test_a_node_of_level_1_is_refused_before_a_cluster_forms(tmp_path, announced):
