@@ -12,6 +12,7 @@ import pytest
 from hypothesis import settings
 
 import exdbsql  # noqa: F401 - before the folder of that name beside this file can be taken for it
+from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.placement import settings as storage_settings
 from exdbsql.engine.txn.large import spilling
 
@@ -50,6 +51,16 @@ if spill_bytes := os.environ.get("EXDBSQL_TEST_SPILL_BYTES"):
 def pytest_runtest_setup(item: pytest.Item) -> None:
     if IS_ON_DISK and item.get_closest_marker("memory_store"):
         pytest.skip("it tests the store in memory")
+    if not HAS_ROCKSDB and item.get_closest_marker("rocksdb"):
+        pytest.skip("it needs rocksdict")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(call: pytest.CallInfo):
+    """Without rocksdict, a test whose request for a table on disk is refused counts as skipped."""
+    if not HAS_ROCKSDB and call.excinfo and "storage = disk needs the package rocksdict" in str(call.excinfo.value):
+        call.excinfo = pytest.CallInfo.from_call(lambda: pytest.skip("it needs rocksdict"), call.when).excinfo
+    return (yield)
 
 
 def pytest_configure(config: pytest.Config) -> None:

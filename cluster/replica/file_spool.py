@@ -1,7 +1,6 @@
 """A spool in a temporary file. The file has no name, so a crash leaves nothing behind."""
 
 import logging
-import os
 import tempfile
 import weakref
 from array import array
@@ -10,6 +9,7 @@ from pathlib import Path
 from zlib import crc32
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.file_offsets import read_at, write_at
 from exdbsql.schema.errors import OperationalError
 
 log = logging.getLogger("exdbsql.cluster")
@@ -32,7 +32,7 @@ class FileSpool:
         start, written = self._offsets[-1], 0
         try:
             while written < len(piece):
-                written += os.pwrite(self._file.fileno(), piece[written:], start + written)
+                written += write_at(self._file.fileno(), piece[written:], start + written)
         except OSError as problem:
             raise self._failure(problem) from problem
         self._offsets.append(start + written)
@@ -44,7 +44,7 @@ class FileSpool:
     def __getitem__(self, number: int, /) -> bytes:
         start, end = self._offsets[number : number + 2]
         try:
-            piece = os.pread(self._file.fileno(), end - start, start)
+            piece = read_at(self._file.fileno(), end - start, start)
         except OSError as problem:
             raise self._failure(problem) from problem
         if crc32(piece) != self._checksums[number]:

@@ -18,6 +18,7 @@ from exdbsql.engine.ddl.new_columns import computes_values, fill, volatile_colum
 from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.proven_keys import proven_keys
 from exdbsql.engine.ddl.referenced_partitions import check_unreferenced, shrunk_references
+from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn import constraints
@@ -98,6 +99,8 @@ def _with_tables(
         return replace(catalog, dictionary=made)
     own, altered, actions = dict(catalog.own), dict(catalog.altered), []
     for old, new in changed:
+        if new is not None and new.storage == "disk" and (old is None or old.storage != "disk"):
+            require_rocksdb("storage = disk")
         if old is not None and new is not None:
             is_shared = old.id in catalog.shared
             rows_differ = in_cluster and is_shared and new.kind is not REPLICATED

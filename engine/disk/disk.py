@@ -18,6 +18,7 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
+from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.disk.garbage import WORTH_BYTES, Usage
 from exdbsql.engine.disk.key_space import BATCH_KEYS, PREFIX_BYTES, Claim, KeySpace, prefix_of
@@ -83,6 +84,8 @@ class Disk:
             return self._rocks or self._open()
 
     def _open(self, saved: Path = Path(), files: Files = (), is_reader: bool = False) -> Rocks:
+        subject = f"opening the tables on disk in {saved.parent}" if files else "storing rows on disk"
+        require_rocksdb(subject, "The stored data is unchanged.", DiskError)
         if self._remove is not None:  # an earlier attempt has failed
             self._remove()
         try:

@@ -15,8 +15,6 @@ from time import sleep
 from typing import Final, Protocol
 from weakref import WeakSet
 
-import rocksdict
-
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.preemption import unpatched
@@ -60,6 +58,8 @@ def _hold(handles: list[Handle]) -> None:
 
 def _end_pool() -> bool:
     """Return whether the threads are known to have ended. Only Linux shows that."""
+    import rocksdict
+
     pool = rocksdict.Env()
     pool.set_low_priority_background_threads(0)
     pool.set_high_priority_background_threads(0)

@@ -9,6 +9,7 @@ from zlib import crc32
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError, disk_error
+from exdbsql.schema.base.file_offsets import read_at, write_at
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 
@@ -37,7 +38,7 @@ class RecordFile:
         rest, offset = memoryview(crc32(record).to_bytes(4) + record), self._offsets[-1]
         try:
             while rest:
-                written = os.pwrite(self._descriptor, rest, offset)
+                written = write_at(self._descriptor, rest, offset)
                 rest, offset = rest[written:], offset + written
         except OSError as problem:
             raise disk_error(problem) from None
@@ -48,7 +49,7 @@ class RecordFile:
         """Return a record."""
         start, stop = self._offsets[number : number + 2]
         try:
-            data = os.pread(self._descriptor, stop - start, start)
+            data = read_at(self._descriptor, stop - start, start)
         except OSError as problem:
             raise disk_error(problem) from None
         if crc32(record := data[4:]).to_bytes(4) != data[:4]:

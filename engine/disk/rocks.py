@@ -9,15 +9,19 @@ from pathlib import Path
 from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
-import rocksdict
-
 from exdbsql.engine.disk import forks
+from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.disk.errors import disk_error
 from exdbsql.schema.base.locks import new_lock
+
+if HAS_ROCKSDB:
+    import rocksdict
 
 BATCH_BYTES: Final = 1 << 20
 """A read ends once its values have this size."""
 
+_FORMAT_VERSION: Final = 6
+"""With the checksum and the compression, it keeps the files readable by an older RocksDB if the defaults change."""
 _BLOCK_BYTES: Final = 4096
 _INDEX_RESTART_KEYS: Final = 16
 """So many keys of a block index share their prefix. The index of a file is in memory while the file is written."""
@@ -44,9 +48,11 @@ def buffer_bytes(memory_bytes: int) -> int:
     return min(memory_bytes // 4, _FILE_BYTES)
 
 
-def _options(memory_bytes: int) -> rocksdict.Options:
+def _options(memory_bytes: int) -> "rocksdict.Options":
     """Half of the memory caches blocks, with their indexes and filters. The other half buffers writes."""
     table = rocksdict.BlockBasedOptions()
+    table.set_format_version(_FORMAT_VERSION)
+    table.set_checksum_type(rocksdict.ChecksumType.xxh3())
     table.set_block_cache(rocksdict.Cache(memory_bytes // 2))
     table.set_block_size(_BLOCK_BYTES)
     table.set_bloom_filter(_BLOOM_BITS, False)
@@ -170,7 +176,7 @@ class Rocks:
             if self._accepts(batch):
                 return
 
-    def _accepts(self, batch: rocksdict.WriteBatch) -> bool:
+    def _accepts(self, batch: "rocksdict.WriteBatch") -> bool:
         """Write and consume a batch, or pause if RocksDB must first catch up."""
         try:
             self._database.write(batch, self._writing)

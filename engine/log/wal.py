@@ -46,6 +46,7 @@ from exdbsql.engine.log import lock_file
 from exdbsql.engine.log.counters import LogCounters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.disk_sync import make_folder, sync_data, sync_file, sync_folder
+from exdbsql.schema.base.file_offsets import write_at
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import OperationalError
 
@@ -358,9 +359,9 @@ class WriteAheadLog:
         raise self._failure
 
     def _write(self, data: bytes, place: int) -> None:
-        written = _write_at(self._file, data, place)
+        written = write_at(self._file, data, place)
         while written < len(data):
-            written += _write_at(self._file, memoryview(data)[written:], place + written)
+            written += write_at(self._file, memoryview(data)[written:], place + written)
 
     def _take_back(self, length: int) -> None:
         """Shorten the segment; further interrupts meanwhile only start this again."""
@@ -475,7 +476,7 @@ class WriteAheadLog:
             file = os.open(path, lock_file.OPEN_FLAGS, 0o600)
             length = os.fstat(file).st_size
             if length <= _HEADER.size:  # a crash or a failed sync may have lost the header
-                if _write_at(file, _HEADER.pack(MAGIC, self.format_version), 0) < _HEADER.size:
+                if write_at(file, _HEADER.pack(MAGIC, self.format_version), 0) < _HEADER.size:
                     raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
                 length = _HEADER.size
                 sync_file(file)
@@ -686,14 +687,6 @@ def is_left(folder: Path) -> bool:
     except (OverflowError, OSError):
         pass  # it belongs to another user
     return False
-
-
-def _write_at(descriptor: int, data: bytes | memoryview, offset: int) -> int:
-    """``os.pwrite``, also on systems without it. One thread writes to a file at a time."""
-    if hasattr(os, "pwrite"):
-        return os.pwrite(descriptor, data, offset)
-    os.lseek(descriptor, offset, os.SEEK_SET)
-    return os.write(descriptor, data)
 
 
 def _unusable(folder: Path, problem: OSError) -> OperationalError:

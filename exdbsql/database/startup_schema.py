@@ -21,6 +21,7 @@ from exdbsql.database.script_reader import ScriptReader
 from exdbsql.engine.compat.rules import STARTUP_RULES
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.alterations import check_expressions, single_steps
+from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.query.definitions.date_literals import may_have_styled_dates, with_iso_dates
 from exdbsql.engine.txn.sequences import restarted_by
@@ -84,6 +85,8 @@ def _load(text: str, source: str | Path, overrides: Overrides | None) -> Diction
     with overriding(overrides):
         dictionary = _plain_definitions(text, source)
     if dictionary is not None:
+        if any(table.storage == "disk" for table in dictionary.tables.values()):
+            require_rocksdb("storage = disk")
         seed = _restarted_sequences(text)
     else:
         with Database(STARTUP_DATABASE, Engine(Dictionary())) as database:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Final, Self
 
 from exdbsql.common.forking import close_in_children
+from exdbsql.schema.base.file_offsets import write_at
 
 if sys.platform != "win32":
     import fcntl
@@ -38,7 +39,7 @@ class NameLock:
                 return None
             if lock.is_there:
                 os.truncate(lock._descriptor, 0)
-                os.pwrite(lock._descriptor, f"{os.getpid()}\n".encode(), 0)
+                write_at(lock._descriptor, f"{os.getpid()}\n".encode(), 0)
                 return lock
             lock._close()
 

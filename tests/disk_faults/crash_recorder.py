@@ -139,7 +139,7 @@ def _identity(target, parent=None):
 def _caller():
     """The innermost function that does not just pass the call on."""
     frame = sys._getframe(2)
-    wrappers = ("sync_file", "sync_data", "sync_folder", "_write_at", "WriteAheadLog._sync", "WriteAheadLog.sync")
+    wrappers = ("sync_file", "sync_data", "sync_folder", "write_at", "WriteAheadLog._sync", "WriteAheadLog.sync")
     while frame.f_code.co_qualname.startswith((*wrappers, "Path.")):
         frame = frame.f_back
     return frame.f_code.co_qualname

@@ -13,7 +13,7 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-IS_MEASURABLE: Final = Path("/proc/self/statm").exists()
+IS_MEASURABLE: Final = hasattr(os, "sysconf") and Path("/proc/self/statm").exists()
 
 _LINE_BYTES: Final = 512
 _MINOR_FAULTS: Final = 7
@@ -39,8 +39,10 @@ def _libc() -> ctypes.PyDLL:
 
 
 def _read(path: str) -> bytes:
+    if not IS_MEASURABLE:
+        return b""
     libc, line = _libc(), ctypes.create_string_buffer(_LINE_BYTES)
-    descriptor = libc.open(path.encode(), os.O_RDONLY | os.O_CLOEXEC)
+    descriptor = libc.open(path.encode(), os.O_RDONLY | getattr(os, "O_CLOEXEC", 0))
     if descriptor < 0:
         return b""
     try:

@@ -11,6 +11,8 @@ one. It is a thread of the operating system, also under gevent. A statement stop
 - While the budget is nearly used up, every statement that enlarges the process fails with 53200, whatever `work_mem` is.
   The statements that make room are exceptions: DELETE may use the whole budget, and TRUNCATE is never refused.
 
+Without /proc the size of the process is unknown, so `work_mem` limits only the size of one computed value.
+
 In all cases the statement is rolled back and the database stays available.
 """
 
@@ -27,7 +29,6 @@ from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.preemption import unpatched
 from exdbsql.schema.base.size_limits import MEMORY_CHECKS
-from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 from exdbsql.session.limits.memory_budget import SMALL_BYTES, MemoryBudget
 from exdbsql.session.limits.process_memory import IS_MEASURABLE, page_faults, resident_bytes
@@ -73,7 +74,7 @@ class Limits:
     def pause_s(self, runs: bool) -> float:
         """How often to look, while a statement runs and while none does."""
         pause = _LONGEST_PAUSE_S
-        if self.memory_bytes is not None:
+        if self.memory_bytes is not None and IS_MEASURABLE:
             pause = _MEMORY_PAUSE_S if runs else _IDLE_PAUSE_S
         if self.timeout_s is not None:
             pause = min(pause, self.timeout_s / 10)
@@ -122,13 +123,7 @@ class Watchdog:
         return 2 * row_limit if self.budget is None else self.budget.statement_bytes
 
     def set(self, running: Cancellation, limits: Limits) -> None:
-        """Watch a session's statements, or watch them no more.
-
-        Raises:
-            NotSupportedError: a limit on memory where the system does not tell how large a process is.
-        """
-        if limits.memory_bytes is not None and not IS_MEASURABLE:
-            raise NotSupportedError("work_mem is not supported on this system, which has no /proc/self/statm")
+        """Watch a session's statements, or watch them no more."""
         running.timeout_s = limits.timeout_s or inf
         if limits == Limits():  # without a lock: the collector may end a session in a thread that has it
             self._limits.pop(running, None)

@@ -61,7 +61,7 @@ def test_a_closed_database_is_not_ready(http, database):
     assert metric(http.url, "ready") == [0]
 
 
-@pytest.mark.parametrize(("call", "later"), [("_sync_file", "not ready: disk failure"), ("_write_at", "ready")])
+@pytest.mark.parametrize(("call", "later"), [("_sync_file", "not ready: disk failure"), ("write_at", "ready")])
 def test_a_disk_failure_ends_readiness(tmp_path, monkeypatch, call, later):
     def fail(*arguments):
         raise OSError(errno.ENOSPC, "No space left on device")
