@@ -17,6 +17,7 @@ import time
 from importlib import import_module
 from importlib.util import find_spec
 from pathlib import Path
+from runpy import run_path
 from types import ModuleType
 from typing import Any
 
@@ -106,6 +107,7 @@ def run(command: list[str]) -> None:
 if __name__ == "__main__":
     for name in IMPORTED:
         import_module(name)
+    run_path(str(Path(__file__).with_name("advisory_failures.py")))["record"]()
     gc.collect()
     gc.freeze()  # children leave what they share where it is
     try:

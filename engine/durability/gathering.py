@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Iterable
 from itertools import islice
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.advisory_work import advisory, size_estimate
 from exdbsql.engine.mvcc.gc_tuning import untrack_rows
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, rows_size_function
 from exdbsql.engine.mvcc.sharing import BATCH_ROWS
@@ -75,11 +76,15 @@ class Gathering:
         placement = self._database.placement
         if not placement.allows_disk(store.definition):
             return
-        size_of = self._sizers.get(store) or self._sizers.setdefault(store, rows_size_function(store.definition))
-        step = 1 + len(added) // _SAMPLED_ROWS
-        self._size += max(size_of(filter(None, islice(added, 0, None, step))) * step, len(added) * KEY_ENTRY_BYTES)
+        self._size += max(self._sampled_size(store, added), len(added) * KEY_ENTRY_BYTES)
         if self._size > placement.spill_bytes or (store.is_on_disk and self._size > _DISK_BYTES):
             self._publish_merged()
+
+    @size_estimate
+    def _sampled_size(self, store: TableStore, rows: Collection[Row | None]) -> int:
+        size_of = self._sizers.get(store) or self._sizers.setdefault(store, rows_size_function(store.definition))
+        step = 1 + len(rows) // _SAMPLED_ROWS
+        return size_of(filter(None, islice(rows, 0, None, step))) * step
 
     def publish(self) -> None:
         """Publish what has been added."""
@@ -96,6 +101,7 @@ class Gathering:
                 database.prune_locked()
 
 
+@advisory("estimate a size", bool)
 def _is_wide(rows: Iterable[Row | None]) -> bool:
     """Whether a whole batch of rows like the first would be too large."""
     first = next(iter(rows), None)

@@ -9,6 +9,7 @@ from time import thread_time
 from typing import Final
 from weakref import WeakKeyDictionary
 
+from exdbsql.engine.mvcc.advisory_work import advisory
 from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
@@ -39,6 +40,7 @@ class ReplayCost:
             {index.disposal: ROW_S for store in database.tables.values() for index in store.indexes.values()}
         )
 
+    @advisory("estimate the time of a recovery")
     def add(self, before: Definitions) -> None:
         """Add the change that has just replaced `before`. The caller holds the commit lock."""
         database, cost_s = self._database, CHANGE_S
@@ -58,6 +60,7 @@ class ReplayCost:
                     cost_s += store.count() * self._row_s[index.disposal]
         self.total_s += cost_s
 
+    @advisory("estimate the time of a recovery", float)
     def load_s(self) -> float:
         """The time to load a checkpoint of the current state, which includes building all indexes."""
         return sum(map(self._table_load_s, self._database.stores()))

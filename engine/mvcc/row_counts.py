@@ -4,6 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.mvcc.advisory_work import advisory
 from exdbsql.schema.base.stored_names import split_name
 
 if TYPE_CHECKING:
@@ -18,6 +19,7 @@ class RowCounts:
     def __init__(self) -> None:
         self.inserted = self.updated = self.deleted = 0
 
+    @advisory("count changed rows")
     def note(self, written: int, deleted: int, growth: int) -> None:
         """Count a batch that has inserted or updated `written` rows, and has made the table `growth` rows larger."""
         self.inserted += growth + deleted
@@ -37,6 +39,7 @@ class RowCountsByDatabase:
     def __init__(self) -> None:
         self._retired: defaultdict[str, RowCounts] = defaultdict(RowCounts)
 
+    @advisory("count changed rows")
     def retire(self, store: "TableStore", successor: "TableStore | None" = None) -> None:
         """Move the counts of a store to its successor, or else to the sum of its database."""
         counts, store.counts = store.counts, RowCounts()

@@ -19,6 +19,7 @@ from operator import itemgetter
 from typing import Any, Final
 from uuid import UUID
 
+from exdbsql.engine.mvcc.advisory_work import advisory
 from exdbsql.engine.mvcc.gc_tuning import untrack, untrack_each
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -203,6 +204,7 @@ class Sharing:
         rows = self.many(writes.values())
         return writes if self.one is None else dict(zip(writes, rows, strict=True))
 
+    @advisory("sample repeated values")
     def examine(self, row: Row) -> None:
         """Settle the accounts of the pools with one sample."""
         self._samples += 1

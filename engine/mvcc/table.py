@@ -34,6 +34,7 @@ from exdbsql.engine.mvcc import (
     short_scan,
     table_scans,
 )
+from exdbsql.engine.mvcc.advisory_work import advisory, size_estimate
 from exdbsql.engine.mvcc.apply_code import compile_and_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.batches import CACHED_ROWS, LARGEST_BATCH
@@ -223,8 +224,8 @@ class TableStore(Shortcuts, Storage):
         self.exclusions: tuple[ExclusionIndex, ...] = ()
         self.deferrable_keys = self.find_deferrable_keys()
         self.distributed = Dots() if definition.kind is TableKind.DISTRIBUTED else None
-        self.size_of = row_size_function(definition) if sized else None
-        self.size_of_rows = rows_size_function(definition) if sized else lambda rows: 0
+        self.size_of = size_estimate(row_size_function(definition)) if sized else None
+        self.size_of_rows = size_estimate(rows_size_function(definition)) if sized else lambda rows: 0
         self.shape = shape_of(definition)
         self.sharing = Sharing(definition)
         self.key_of: Callable[[Row], Key] | None = None
@@ -484,6 +485,7 @@ class TableStore(Shortcuts, Storage):
             release_when_quiet()
         return growth
 
+    @advisory("adapt a table to its size")
     def note_growth(self) -> None:
         """Adapt the pools to the table's size, and keep its dicts from growing in one commit. Some commits call it."""
         self.sharing.note_size(len(self._rows))
@@ -684,6 +686,7 @@ class TableStore(Shortcuts, Storage):
             index.check()
 
 
+@advisory("measure the storage of a table", dict)
 def footprint_of(stores: Iterable[TableStore]) -> Footprint:
     """The storage of several tables."""
     return {disposal: size for store in stores for disposal, size in store.footprint().items()}

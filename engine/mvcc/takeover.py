@@ -12,6 +12,7 @@ from collections.abc import Collection
 from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
+from exdbsql.engine.mvcc.advisory_work import size_estimate
 from exdbsql.engine.mvcc.converting_rows import ConvertingRows
 from exdbsql.engine.mvcc.history import chains_after_deletion, gone_from, merged
 from exdbsql.engine.mvcc.index import Gone, Index, LazyGone
@@ -38,8 +39,9 @@ class Takeover:
         """See `Inheritance`."""
         store, old = self._store, self._old
         rows = ConvertingRows(old._rows, projection, store.size_of_rows)
-        omitted = [rows.pop(key) for key in self._omitted if key in rows]
-        size = converted_size(old, store, projection) - store.size_of_rows(omitted)
+        for key in self._omitted:
+            del rows[key]
+        size = converted_size(old, store, projection, self._omitted.values())
         store._adopt_rows(cast(dict[Key, Row], rows), size, old._disposal)
         if store.primary is not None and old.primary is not None:
             self.entries(store.primary, old.primary)
@@ -70,7 +72,14 @@ def _all_gone(index: Index, earlier: Gone | LazyGone) -> dict[Any, Any]:
     return merged(index, gone, earlier.built() if isinstance(earlier, LazyGone) else earlier)
 
 
-def converted_size(old: "TableStore", store: "TableStore", projection: Projection) -> int:
-    """Estimate the bytes of inherited rows. The long values of a dropped column count until the conversion ends."""
+@size_estimate
+def converted_size(
+    old: "TableStore", store: "TableStore", projection: Projection, omitted: Collection[Row] = ()
+) -> int:
+    """Estimate the bytes of inherited rows. The long values of a dropped column count until the conversion ends.
+
+    The `omitted` rows need not have the types of `store`, so only `old` can measure them.
+    """
     nulls = (None,) * projection.width
-    return old.size + old.count() * (store.size_of_rows([projection.convert(nulls)]) - old.size_of_rows([nulls]))
+    growth = store.size_of_rows([projection.convert(nulls)]) - old.size_of_rows([nulls])
+    return old.size - old.size_of_rows(omitted) + (old.count() - len(omitted)) * growth

@@ -16,6 +16,7 @@ from typing import Any, Final, Protocol
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.mvcc.advisory_work import advisory
 from exdbsql.engine.mvcc.disk.dots import move_dots
 from exdbsql.engine.mvcc.disk.moves import STEP_ROWS, Move, MoveToDisk, MoveToMemory, is_settled
 from exdbsql.engine.mvcc.storage import Writes
@@ -145,16 +146,22 @@ class Placement:
         self.rows_until_review = REVIEW_ROWS
         if (budget := self.budget) is None:
             return
+        sizes = self._sizes_after(changes, budget)
+        for store in self._surplus(sizes, budget * _OVERRUN):
+            self._try_now(store)
+        if self._surplus({store: size for store, size in sizes.items() if not store.is_on_disk}, budget):
+            self._start_mover()
+
+    @advisory("review the sizes of the tables", dict)
+    def _sizes_after(self, changes: Sequence[tuple[TableStore, Writes]], budget: int) -> dict[TableStore, int]:
+        """Return the sizes in memory after a commit. Wide rows bring the next review forward."""
         sizes = self._in_memory()
         for store, writes in changes:
             if not store.is_on_disk:
                 sizes[store] = (sizes.get(store) or bytes_in_memory(store)) + added_bytes(store, writes)
                 row_bytes = 1 + sizes[store] // (store.count() + len(writes) + 1)
                 self.rows_until_review = min(self.rows_until_review, budget // 16 // row_bytes)
-        for store in self._surplus(sizes, budget * _OVERRUN):
-            self._try_now(store)
-        if self._surplus({store: size for store, size in sizes.items() if not store.is_on_disk}, budget):
-            self._start_mover()
+        return sizes
 
     def place(self, stores: Iterable[TableStore]) -> None:
         """Follow the options of tables that were just created or altered."""
@@ -252,10 +259,12 @@ class Placement:
         """Whether the thread has tables to move. Any commit may then have to finish a move."""
         return self._mover is not None
 
+    @advisory("start moving tables")
     def _start_mover(self) -> None:
         if not (self._is_closed or (self._mover and self._mover.is_alive())):  # An error may have ended it.
-            self._mover = Thread(target=self._move_all, name="exdbsql-mover", daemon=True)
-            self._mover.start()
+            mover = Thread(target=self._move_all, name="exdbsql-mover", daemon=True)
+            mover.start()
+            self._mover = mover
 
     @in_own_context
     def _move_all(self) -> None:

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Final
 
+from exdbsql.engine.mvcc.advisory_work import size_estimate
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, rows_size_function
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
@@ -13,10 +14,12 @@ _SAMPLED_ROWS: Final = 32
 _DOT_BYTES: Final = 180
 
 
+@size_estimate
 def _extrapolated(store: TableStore, sample: Sequence[Row], count: int) -> int:
     return rows_size_function(store.definition)(sample) * count // len(sample) if sample else 0
 
 
+@size_estimate
 def bytes_in_memory(store: TableStore) -> int:
     """Estimate what a table takes in memory, or would take there."""
     count = store.count()

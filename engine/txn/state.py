@@ -22,7 +22,7 @@ from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.row_counts import RowCountsByDatabase
 from exdbsql.engine.mvcc.row_ids import RowIds
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.table import TableStore, footprint_of
 from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.placement.settings import StorageSettings
@@ -405,7 +405,7 @@ class EngineState:
         if store.is_converting:
             self.converting[store] = None
         else:
-            self.on_discarded({earlier: store.footprint()[store.disposals()[0]]})
+            self.on_discarded({earlier: footprint_of([store]).get(store.disposals()[0], 0)})
         if self.converting:
             self.unpruned[next(iter(self.converting))] = None
 

@@ -4,6 +4,8 @@ from collections.abc import Iterable
 from typing import Final
 from zlib import crc32
 
+from exdbsql.engine.mvcc.advisory_work import advisory
+
 _MOST_KEYS: Final = 1024
 _LONGEST_KEY: Final = 1024
 _MIX: Final = 0x9E3779B1
@@ -19,6 +21,7 @@ class KeySample:
     def __init__(self, threshold: int = 1 << 32, keys: Iterable[bytes] = ()) -> None:
         self.threshold, self.keys = threshold, set(keys)
 
+    @advisory("sample the keys of a table")
     def add(self, stored_keys: Iterable[bytes]) -> None:
         """Offer the keys of new rows."""
         threshold = self.threshold

@@ -1,0 +1,42 @@
+"""Keeps a failure of advisory work from failing a commit or a recovery.
+
+Work is *advisory* if no row, index entry or outcome depends on it: sizes, statistics and metrics. It also runs while a
+logged commit is applied, where an exception would stop every node, and again at each restart.
+"""
+
+import logging
+from collections.abc import Callable
+from functools import wraps
+from time import monotonic
+from typing import Any, Final, TypeVar, cast
+
+log = logging.getLogger("exdbsql.advisory")
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+_QUIET_S: Final = 60.0
+"""Work that fails for each row is logged once in this time."""
+_quiet_until: Final[dict[str, float]] = {}
+
+
+def advisory(purpose: str, fallback: Callable[[], object] = lambda: None) -> Callable[[F], F]:
+    """Make a function log its exceptions and return `fallback()`. `purpose` completes the message "could not ..."."""
+
+    def decorate(work: F) -> F:
+        @wraps(work)
+        def guarded(*arguments: Any) -> Any:
+            try:
+                return work(*arguments)
+            except Exception:
+                if monotonic() >= _quiet_until.get(purpose, 0.0):
+                    _quiet_until[purpose] = monotonic() + _QUIET_S
+                    log.exception("could not %s; no data is affected", purpose)
+                return fallback()
+
+        return cast(F, guarded)
+
+    return decorate
+
+
+size_estimate: Final = advisory("estimate a size", int)
+"""Decorates a function that returns a number of bytes. A failed estimate counts as 0."""
