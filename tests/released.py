@@ -63,7 +63,7 @@ class MixedCluster(LocalCluster):
     """Three nodes that the release configured. The nodes in `upgraded` start with the current code."""
 
     upgraded = frozenset()
-    commit = LEVEL_2_COMMIT
+    commit = LEVEL_3_COMMIT
 
     def initialize(self, first_port, schema, is_disk):
         run(CLI, "init", self.folder, "--sql-port", first_port, "--cluster-port", first_port + 3, commit=self.commit)
@@ -136,7 +136,7 @@ class MixedCluster(LocalCluster):
 
 
 @contextmanager
-def running(folder, schema, *, is_disk=False, upgraded=(), commit=LEVEL_2_COMMIT):
+def running(folder, schema, *, is_disk=False, upgraded=(), commit=LEVEL_3_COMMIT):
     cluster = MixedCluster(folder)
     cluster.commit = commit
     cluster.initialize(loopback.free_ports(6).start, schema, is_disk)

@@ -52,17 +52,23 @@ REFUSED = {
 }
 
 
-def check(connection):
-    """Check the rows, constraints, trigger and privileges. Nothing is committed."""
+def check_scripts(connection, results, refused):
     connection.autocommit = False
-    for query, rows in RESULTS.items():
-        assert connection.execute(query).fetchall() == rows, query
-    for script, sqlstate in REFUSED.items():
+    for script, rows in results.items():
+        *_, cursor = map(connection.execute, script.split(";"))
+        assert cursor.fetchall() == rows, script
+        connection.rollback()
+    for script, sqlstate in refused.items():
         with pytest.raises(exdbsql.Error) as raised:
             for statement in script.split(";"):
                 connection.execute(statement)
         assert raised.value.sqlstate == sqlstate, script
         connection.rollback()
+
+
+def check(connection):
+    """Check the rows, constraints, trigger and privileges. Nothing is committed."""
+    check_scripts(connection, RESULTS, REFUSED)
     for statement in ("SET ROLE clerk", "INSERT INTO stay (id, code) VALUES (400, 'c1')", "RESET ROLE"):
         connection.execute(statement)
     assert connection.execute("SELECT count(*), max(id) FROM audit").fetchall() == [(301, 400)]

@@ -56,3 +56,16 @@ def errors():
     """The code and the base classes of each error class."""
     classes = [getattr(exdbsql, name) for name in exdbsql.__all__ if name.endswith("Error")]
     return {each.__name__: [each.code, [base.__name__ for base in each.__mro__]] for each in classes}
+
+
+def configuration():
+    """The JSON schema of each section of a node's configuration."""
+    from exdbsql.daemon.config import NodeConfig
+
+    schema = NodeConfig.model_json_schema()
+    return {"NodeConfig": schema, **schema.pop("$defs")}
+
+
+def settings():
+    with exdbsql.connect() as connection:
+        return [name for (name,) in connection.execute("SELECT name FROM pg_settings")]

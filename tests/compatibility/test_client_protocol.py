@@ -3,8 +3,10 @@
 import subprocess
 import sys
 
+import psycopg
 import pytest
 import released
+import sample_database as sample
 
 import exdbsql
 from loopback import free_ports
@@ -53,6 +55,35 @@ def test_clients_of_both_versions(tmp_path):
         assert released.run(RECORDS, f"exdb://127.0.0.1:{port}") == "{('(1,\"b c\")', ('(1)',))}\n" * 2
     finally:
         cluster.stop()
+
+
+def postgresql_answers(address):
+    """What a client of PostgreSQL's protocol receives: fields in text and in binary, COPY data and an error."""
+    with psycopg.connect(f"postgresql://exdb@{address}/exdb", autocommit=True) as con:
+        yield [con.info.parameter_status(name) for name in ("server_version", "DateStyle", "client_encoding")]
+        for is_binary in (False, True):
+            result = con.execute("SELECT * FROM item WHERE id = %s", [1], binary=is_binary, prepare=True).pgresult
+            yield result.command_status
+            yield [
+                (result.fname(i), result.ftype(i), result.fmod(i), result.get_value(0, i))
+                for i in range(result.nfields)
+            ]
+        with con.cursor().copy("COPY item TO STDOUT") as copy:
+            yield sorted(map(bytes, copy))
+        with pytest.raises(psycopg.errors.UniqueViolation) as raised:
+            con.execute("INSERT INTO part VALUES (1, 1)")
+        yield raised.value.diag.constraint_name, raised.value.diag.message_detail
+
+
+@pytest.mark.slow
+def test_both_protocols_beside_the_latest_release(tmp_path):
+    with released.running(tmp_path, sample.SCHEMA, upgraded={1, 2}) as cluster:
+        old, new = cluster.address(0), cluster.address(1)
+        expected = run_current(f"exdb://{old}")
+        with cluster.connect_consistent(0) as connection:
+            sample.execute(connection, sample.FIRST)
+        assert released.run(CLIENT, f"exdb://{new}", commit=cluster.commit) == expected
+        assert list(postgresql_answers(new)) == list(postgresql_answers(old))
 
 
 SEARCHABLE = """

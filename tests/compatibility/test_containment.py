@@ -106,7 +106,7 @@ def test_the_optional_fields_that_level_1_lacks():
 
 def test_only_the_upgrade_guide_speaks_of_releases():
     pattern = (
-        r"(?i)(first|second|third|earlier|previous|older) release|e820670|2b5eeb6|9c5b04e"
+        r"(?i)(first|second|third|earlier|previous|older) release|e820670|2b5eeb6|9c5b04e|c407822"
         r"|feature level [01]|older (node|member)"
     )
     pages = [ROOT / "README.md", *(ROOT / "docs").glob("*.md")]

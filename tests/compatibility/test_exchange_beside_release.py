@@ -11,8 +11,12 @@ ROWS = 5000
 
 
 @pytest.mark.slow
-def test_rows_travel_in_both_directions_and_survive_upgrade_crash_and_downgrade(tmp_path):
+@pytest.mark.parametrize(
+    "commit", [released.LEVEL_2_COMMIT, pytest.param(released.LEVEL_3_COMMIT, marks=pytest.mark.soak)]
+)
+def test_rows_travel_in_both_directions_and_survive_upgrade_crash_and_downgrade(tmp_path, commit):
     cluster = released.MixedCluster(tmp_path)
+    cluster.commit = commit
     cluster.initialize(loopback.free_ports(6).start, SCHEMA, is_disk=True)
     cluster.upgraded = {0, 1}
 
@@ -35,9 +39,10 @@ def test_rows_travel_in_both_directions_and_survive_upgrade_crash_and_downgrade(
             assert run(0, "SHOW UNSHIPPED")[1] == ("x", 2, ROWS if source == 0 else 0)
             for node in (target, 1):
                 assert run(node, f"GATHER x FROM {source}") == [("x", source, node, ROWS)]
-        for sql in ("SCATTER x WHERE (n = 1) TO 1", "EVICT x RECEIVED BY 1"):
-            with pytest.raises(exdbsql.NotSupportedError, match="level 3"):
-                run(0, sql)
+        if commit == released.LEVEL_2_COMMIT:
+            for sql in ("SCATTER x WHERE (n = 1) TO 1", "EVICT x RECEIVED BY 1"):
+                with pytest.raises(exdbsql.NotSupportedError, match="level 3"):
+                    run(0, sql)
         cluster.kill(1)
         cluster.start(1)
         cluster.wait_ready(1)

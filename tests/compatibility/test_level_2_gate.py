@@ -90,7 +90,7 @@ def test_the_forms_that_level_2_lacks():
 
 @pytest.mark.slow
 def test_beside_the_release(tmp_path):
-    with released.running(tmp_path / "cluster", "", upgraded={0}) as cluster:
+    with released.running(tmp_path / "cluster", "", upgraded={0}, commit=released.LEVEL_2_COMMIT) as cluster:
         with cluster.connect_consistent(0) as con:
             create(con, *SCHEMA, *KNOWN, "INSERT INTO t VALUES (1, '1')")
             for text in (*NEWER, "SELECT txid_current()", "SELECT lo_create(0)"):
@@ -132,7 +132,9 @@ with exdbsql.connect(sys.argv[1]) as con:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("commit", [released.COMMIT, released.LEVEL_1_COMMIT, released.LEVEL_2_COMMIT])
+@pytest.mark.parametrize(
+    "commit", [released.COMMIT, released.LEVEL_1_COMMIT, released.LEVEL_2_COMMIT, released.LEVEL_3_COMMIT]
+)
 def test_released_clients_and_shells(server, commit):
     lines = released.run(CLIENT, server, len(SENT), commit=commit).splitlines()
     assert lines == [f"{text} {text}" for text in SENT.values() for _ in range(2)]

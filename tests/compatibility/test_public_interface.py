@@ -15,14 +15,27 @@ DATA = Path(__file__).with_name("data")
 DESCRIBE = """
 sys.path.append(sys.argv[1])
 import json, public_interface as interface
-print(json.dumps({"names": interface.names(), "errors": interface.errors(), "flags": interface.flags()}))
+print(json.dumps({part: getattr(interface, part)() for part in sys.argv[2:]}))
 """
 
 
-@pytest.fixture(scope="module", params=["first", pytest.param("latest", marks=pytest.mark.slow)])
+def describe(commit, *parts):
+    return json.loads(released.run(DESCRIBE, DATA.parent, *parts, commit=commit))
+
+
+@pytest.fixture(
+    scope="module",
+    params=[
+        released.COMMIT,
+        *(
+            pytest.param(commit, marks=pytest.mark.slow)
+            for commit in (released.LEVEL_2_COMMIT, released.LEVEL_3_COMMIT)
+        ),
+    ],
+)
 def release(request):
-    if request.param == "latest":
-        return json.loads(released.run(DESCRIBE, DATA.parent, commit=released.LEVEL_2_COMMIT))
+    if request.param != released.COMMIT:
+        return describe(request.param, "names", "errors", "flags")
     recorded = {part: json.loads((DATA / f"{part}.json").read_text()) for part in ("names", "errors")}
     return recorded | {"flags": (DATA / "flags.txt").read_text().splitlines()}
 
@@ -61,3 +74,15 @@ def test_released_configuration_keys_are_read():
     config = load_config(Path(__file__).with_name("all_keys.toml"))
     assert (config.database.db_segment_size, config.sql.workers) == (1000000, 4)
     assert config.cluster.parameters().window.length == 5
+
+
+@pytest.mark.slow
+def test_settings_exist_and_configuration_keys_keep_their_types_bounds_and_defaults():
+    latest, current = describe(released.LEVEL_3_COMMIT, "configuration", "settings"), public_interface.configuration()
+    assert {"work_mem"} <= set(latest["settings"]) <= set(public_interface.settings())
+    for name, section in latest["configuration"].items():
+        assert set(current[name].get("required", ())) <= set(section.get("required", ())), name
+        for key, old in section["properties"].items():
+            new = current[name]["properties"][key]
+            assert set(old.pop("enum", ())) <= set(new.pop("enum", ())), (name, key)
+            assert "$ref" in old or old == new, (name, key)

@@ -3,7 +3,7 @@
 import json
 from pathlib import Path
 
-import level_2_database as level_2
+import level_3_database as level_3
 import pytest
 import released
 import sample_database as sample
@@ -38,7 +38,7 @@ def cluster(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("commit", [released.COMMIT, released.LEVEL_2_COMMIT])
+@pytest.mark.parametrize("commit", [released.COMMIT, released.LEVEL_2_COMMIT, released.LEVEL_3_COMMIT])
 def test_released_client_with_a_current_server(cluster, commit):
     cluster.initialize(loopback.free_ports(6).start, sample.SCHEMA, is_disk=False)
     cluster.upgraded = {0, 1, 2}
@@ -46,13 +46,18 @@ def test_released_client_with_a_current_server(cluster, commit):
     assert json.loads(released.run(CLIENT, HERE, cluster.address(1), commit=commit)) == [ROWS, 5000, "23505", 1]
 
 
-@pytest.mark.parametrize("is_disk", [False, True], ids=["memory", "disk"])
+@pytest.mark.parametrize(
+    ("commit", "is_disk"),
+    [(released.LEVEL_3_COMMIT, False), (released.LEVEL_3_COMMIT, True), (released.LEVEL_2_COMMIT, True)],
+)
 @pytest.mark.slow
-def test_rolling_upgrade(cluster, is_disk):
+def test_rolling_upgrade(cluster, commit, is_disk):
+    cluster.commit = commit
+    first, second = level_3.statements(commit)
     cluster.initialize(loopback.free_ports(6).start, sample.SCHEMA, is_disk)
     cluster.start_all()
     with cluster.connect(0) as connection:
-        sample.execute(connection, sample.FIRST + sample.SECOND + level_2.FIRST + level_2.SECOND)
+        sample.execute(connection, sample.FIRST + sample.SECOND + first + second)
     for step in range(3):
         cluster.upgrade(step)
         with cluster.connect(step) as connection:
@@ -72,4 +77,5 @@ def test_rolling_upgrade(cluster, is_disk):
                 assert connection.execute(f"SELECT node FROM step{step} ORDER BY 1").fetchall() == [(0,), (1,), (2,)]
             if node_local:
                 connection.execute("INSERT INTO draft VALUES (1, 'closed')")
-            level_2.check(connection)
+            level_3.check(connection, commit)
+    assert cluster.status(0)["cluster"]["feature_level"] == 3

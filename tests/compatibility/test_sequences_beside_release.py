@@ -36,7 +36,7 @@ def test_ranges_begin_when_the_upgrade_is_activated(tmp_path):
             return con.execute(INSERT).fetchone()[0]
 
     schema = "CREATE DISTRIBUTED TABLE c (id serial PRIMARY KEY);"
-    with released.running(tmp_path, schema, is_disk=True, upgraded=(1, 2)) as cluster:
+    with released.running(tmp_path, schema, is_disk=True, upgraded=(1, 2), commit=released.LEVEL_2_COMMIT) as cluster:
         assert [insert(node) for node in (1, 0, 2)] == [1, 33, 65]
         cluster.upgrade(0)
         assert [insert(node) for node in (1, 0, 2)] == [2, 97, 66]

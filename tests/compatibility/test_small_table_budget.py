@@ -5,7 +5,7 @@ import json
 import threading
 from contextlib import contextmanager
 
-import level_2_database as level_2
+import level_3_database as level_3
 import pytest
 import released
 import sample_database as sample
@@ -55,28 +55,28 @@ for _, connection in session(folder, port, schema):
         pytest.param(released.COMMIT, marks=pytest.mark.slow),
         pytest.param(released.LEVEL_1_COMMIT, marks=pytest.mark.soak),
         pytest.param(released.LEVEL_2_COMMIT, marks=pytest.mark.slow),
+        pytest.param(released.LEVEL_3_COMMIT, marks=pytest.mark.slow),
     ],
 )
 def test_checkpoint_log_and_backup(tmp_path, monkeypatch, commit, is_node):
-    port, has_level_2 = loopback.free_ports(1).start if is_node else None, commit == released.LEVEL_2_COMMIT
-    first, second = (level_2.FIRST, level_2.SECOND) if has_level_2 else ([], [])
+    port = loopback.free_ports(1).start if is_node else None
+    first, second = level_3.statements(commit)
     statements = sample.FIRST + first + sample.FILLER + sample.SECOND + second
     backup = None if commit == released.COMMIT else str(tmp_path / "backup")  # The first release cannot write one.
     released.run(WRITE, json.dumps([str(tmp_path / "old"), port, sample.SCHEMA, statements, backup]), commit=commit)
     monkeypatch.setattr(api, "_runtime", api._runtime)
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(budget=1))
-    check(tmp_path / "old", port, sample.SCHEMA, has_level_2)
+    check(tmp_path / "old", port, sample.SCHEMA, commit)
     if backup:
         assert Popen([local_cluster.EXDBSQL, "restore", backup, str(tmp_path / "new")]).wait() == 0
-        check(tmp_path / "new", None, "", has_level_2)
+        check(tmp_path / "new", None, "", commit)
 
 
-def check(folder, port, schema, has_level_2):
+def check(folder, port, schema, commit):
     with contextmanager(session)(folder, port, schema) as (database, connection):
         assert database.engine.tables["item"].is_on_disk
         assert sample.contents(connection) == ROWS
-        if has_level_2:
-            level_2.check(connection)
+        level_3.check(connection, commit)
         check_definitions(connection)
         changed = sample.contents(connection)
     with contextmanager(session)(folder, port, schema) as (_, connection):

@@ -25,10 +25,13 @@ def command(cluster, node):
 
 
 @pytest.mark.slow
-def test_wiped_nodes_are_rebuilt_in_both_directions(tmp_path, monkeypatch):
+@pytest.mark.parametrize(
+    "commit", [pytest.param(released.LEVEL_2_COMMIT, marks=pytest.mark.soak), released.LEVEL_3_COMMIT]
+)
+def test_wiped_nodes_are_rebuilt_in_both_directions(tmp_path, monkeypatch, commit):
     monkeypatch.setattr(released.MixedCluster, "start", LocalCluster.start)
     monkeypatch.setattr(released.MixedCluster, "command", command)
-    with released.running(tmp_path / "cluster", SCHEMA, is_disk=True) as cluster:
+    with released.running(tmp_path / "cluster", SCHEMA, is_disk=True, commit=commit) as cluster:
         config = cluster.folder / "node1.toml"
         config.write_text(config.read_text().replace("[database]\n", '[database]\nstorage = "disk"\n'))
         with cluster.connect_consistent(0) as con:

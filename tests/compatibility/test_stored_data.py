@@ -5,7 +5,7 @@ import pickle
 import shutil
 from pathlib import Path
 
-import level_2_database as level_2
+import level_3_database as level_3
 import pytest
 import released
 import sample_database as sample
@@ -81,19 +81,22 @@ with exdbsql.connect(sys.argv[1]) as connection:
 
 
 @pytest.mark.slow
-def test_folder_and_backup_of_the_third_release(tmp_path):
+@pytest.mark.parametrize(("commit", "checkpoint_format"), [(released.LEVEL_2_COMMIT, 1), (released.LEVEL_3_COMMIT, 4)])
+def test_folder_and_backup_of_a_later_release(tmp_path, commit, checkpoint_format):
     shutil.unpack_archive(DATA / "standalone.zip", tmp_path / "old")
-    statements = json.dumps(level_2.FIRST + sample.FILLER + level_2.SECOND)
-    released.run(WRITE, tmp_path / "old", tmp_path / "backup", statements, commit=released.LEVEL_2_COMMIT)
+    first, second = level_3.statements(commit)
+    statements = json.dumps(first + sample.FILLER + second)
+    released.run(WRITE, tmp_path / "old", tmp_path / "backup", statements, commit=commit)
+    assert level_3.checkpoint_format(tmp_path / "old") == checkpoint_format
     assert Popen([local_cluster.EXDBSQL, "restore", str(tmp_path / "backup"), str(tmp_path / "new")]).wait() == 0
     for folder in ("old", "new"):
         with exdbsql.connect(str(tmp_path / folder)) as connection:
             assert sample.contents(connection) == ROWS
-            level_2.check(connection)
+            level_3.check(connection, commit)
             check_definitions(connection)
             sample.execute(connection, ["ALTER TABLE stay ADD extra integer", "UPDATE stay SET extra = 1"])
         with exdbsql.connect(str(tmp_path / folder)) as connection:
-            level_2.check(connection)
+            level_3.check(connection, commit)
 
 
 def test_pickled_rows():

@@ -61,7 +61,7 @@ def loaded_cluster(folder, is_disk, upgraded=()):
         caches = [query(cluster, node, "SELECT table_digest('cache')") for node in NODES]
         clients = {}
         for first, program in enumerate(
-            [released.python(CLIENT, released.LEVEL_2_COMMIT), [sys.executable, "-c", CLIENT]]
+            [released.python(CLIENT, released.LEVEL_3_COMMIT), [sys.executable, "-c", CLIENT]]
         ):
             hosts = ",".join(cluster.address((first + step) % 3) for step in NODES)
             path = folder / f"client{first}"
@@ -114,14 +114,11 @@ def change_version(cluster, node, is_disk, wait_for_commits):
     cluster.upgraded ^= {node}
     cluster.start(node)
     cluster.wait_ready(node)
-    expected = [
-        ("active", VERSION if member in cluster.upgraded else VERSION.replace("level3", "level2"), "0")
-        for member in NODES
-    ]
+    expected = [("active", VERSION if member in cluster.upgraded else "0.3.0+level3", "0") for member in NODES]
 
     def shows_all_members():
         output = command(cluster, node if node in cluster.upgraded else min(cluster.upgraded), STATUS)
-        assert "level 3 is active" not in output
+        assert "level 4 is active" not in output
         return ", ready" in output and re.findall(r"\| (active).*?\| (\S+) +\|.*\| +(\S+)", output) == expected
 
     cluster.wait_for(node, shows_all_members)
@@ -144,7 +141,7 @@ def test_upgrade(tmp_path, is_disk, choose):
             if len(cluster.upgraded) == 1:
                 assert "wrote upgrade.backup" in command(cluster, node, BACK_UP)
         command(cluster, node, ACTIVATE)
-        assert "level 3 is active" in command(cluster, node, STATUS)
+        assert "level 4 is active" in command(cluster, node, STATUS)
 
 
 @pytest.mark.parametrize("is_disk", [False, True], ids=["memory", "disk"])
@@ -157,7 +154,7 @@ def test_downgrade_before_the_activation(tmp_path, is_disk):
 @pytest.mark.parametrize(
     ("stored", "message"),
     [
-        ("nothing", "the cluster uses feature level 3"),
+        ("nothing", "the cluster uses feature level 4"),
         ("log", "too many values to unpack"),
         ("checkpoint", "snapshot cannot be read"),
     ],

@@ -1,11 +1,11 @@
-"""The clusters of all releases open whole at any feature level, and only the latest release is a peer."""
+"""The clusters of all releases open whole at any feature level, and those of 0.1.x are no peers."""
 
 import signal
 from contextlib import closing
 
 import pytest
 import released
-from released import COMMIT, LEVEL_1_COMMIT, LEVEL_2_COMMIT
+from released import COMMIT, LEVEL_1_COMMIT, LEVEL_2_COMMIT, LEVEL_3_COMMIT
 
 import exdbsql
 
@@ -27,7 +27,7 @@ def write_history(cluster):
             try:
                 connection.execute(statement)
             except (exdbsql.ProgrammingError, exdbsql.NotSupportedError):
-                assert cluster.commit != LEVEL_2_COMMIT
+                assert cluster.commit in (COMMIT, LEVEL_1_COMMIT)
     return [contents(cluster, node) for node in range(3)]
 
 
@@ -106,7 +106,7 @@ def test_a_rolling_upgrade_through_the_third_release_at_level_1(tmp_path, is_dis
 
 
 @soak
-@pytest.mark.parametrize("commit", [COMMIT, LEVEL_1_COMMIT, LEVEL_2_COMMIT])
+@pytest.mark.parametrize("commit", [COMMIT, LEVEL_1_COMMIT, LEVEL_2_COMMIT, LEVEL_3_COMMIT])
 @pytest.mark.parametrize("commits", [True, False])
 def test_a_killed_cluster_resolves_its_in_doubt_transaction(tmp_path, commit, commits):
     """Only the leader has the entry. It commits if that node is part of the first quorum after the upgrade."""

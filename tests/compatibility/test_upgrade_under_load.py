@@ -175,20 +175,29 @@ def check_ordered_keys(cluster):
 
 
 @pytest.mark.parametrize(
-    ("is_disk", "choose", "old_rows", "visits"),
+    ("is_disk", "choose", "old_rows", "visits", "commit"),
     [
-        pytest.param(False, max, 1000, 6, marks=pytest.mark.slow, id="memory"),
-        pytest.param(True, min, 1000, 6, marks=pytest.mark.slow, id="disk"),
+        pytest.param(False, max, 1000, 6, released.LEVEL_3_COMMIT, marks=pytest.mark.slow, id="memory"),
+        pytest.param(True, min, 1000, 6, released.LEVEL_3_COMMIT, marks=pytest.mark.slow, id="disk"),
+        pytest.param(True, max, 1000, 6, released.LEVEL_2_COMMIT, marks=pytest.mark.soak, id="level-2"),
         *(
-            pytest.param(is_disk, choose, 100_000, 40, marks=pytest.mark.soak, id=f"long-{medium}-{order}")
+            pytest.param(
+                is_disk,
+                choose,
+                100_000,
+                40,
+                released.LEVEL_3_COMMIT,
+                marks=pytest.mark.soak,
+                id=f"long-{medium}-{order}",
+            )
             for is_disk, medium in ((False, "memory"), (True, "disk"))
             for choose, order in ((max, "leader-first"), (min, "leader-last"))
         ),
     ],
 )
 @pytest.mark.timeout(900)
-def test_no_acknowledged_row_is_lost_or_missed(tmp_path, is_disk, choose, old_rows, visits):
-    with released.running(tmp_path, SCHEMA, is_disk=is_disk) as cluster:
+def test_no_acknowledged_row_is_lost_or_missed(tmp_path, is_disk, choose, old_rows, visits, commit):
+    with released.running(tmp_path, SCHEMA, is_disk=is_disk, commit=commit) as cluster:
         cluster.is_settled = False
         with cluster.connect_consistent(0) as connection:
             connection.execute("INSERT INTO tally VALUES ('', 0)")

@@ -10,7 +10,7 @@ SCHEMA = "CREATE TABLE t (id int PRIMARY KEY); CREATE VIEW v AS SELECT id FROM t
 
 @pytest.mark.slow
 def test_only_the_stored_options_need_level_3(tmp_path):
-    with released.running(tmp_path / "cluster", SCHEMA, upgraded={0}) as cluster:
+    with released.running(tmp_path / "cluster", SCHEMA, upgraded={0}, commit=released.LEVEL_2_COMMIT) as cluster:
         with cluster.connect_consistent(0) as con:
             con.autocommit = True
             for action in ("SET (check_option = local)", "ALTER id SET DEFAULT 1"):

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
-from released import LEVEL_3_COMMIT, MixedCluster
+from released import MixedCluster
 
 import loopback
 from exdbsql.backup.information import ScheduleStatus
@@ -75,7 +75,6 @@ def test_a_cluster_with_a_released_member(tmp_path):
         return [member[field] for member in read(cluster.address(node))["cluster"]["members"]]
 
     cluster = MixedCluster(tmp_path)
-    cluster.commit = LEVEL_3_COMMIT
     cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (k integer PRIMARY KEY);", is_disk=False)
     cluster.upgraded = {0, 1}
     with (tmp_path / "node1.toml").open("a") as config:
