@@ -17,7 +17,7 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo check test lint types layers unit test-slow test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-applications test-integrations conformance compiled test-compiled soak bench bench-cluster clean help
+.PHONY: demo check test lint types layers unit test-slow test-disk test-matrix test-threads install-clients test-clients test-postgresql-18 test-applications test-integrations conformance compiled test-compiled soak bench bench-compare bench-cluster clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
@@ -33,6 +33,7 @@ help:
 	@echo "make conformance    run Django's, SQLAlchemy's, psycopg2's and PostgreSQL's own test suites (docs/conformance.md)"
 	@echo "make soak           run the soak tests, then randomized tests with new seeds until Ctrl-C"
 	@echo "make bench          compare with PostgreSQL, Galera and sqlite3, and rewrite docs/performance.md; SECTIONS selects some"
+	@echo "make bench-compare  print the speed relative to the latest release, or to the commit BASE; SECTIONS selects some"
 	@echo "make bench-cluster  compare the commit rate of three nodes with other stores"
 	@echo "make clean          remove .venv, builds and caches"
 
@@ -135,6 +136,9 @@ soak: $(INSTALLED)
 bench: $(INSTALLED)
 	@$(PIP_INSTALL) --editable '.[bench]' || echo "continuing without the drivers of other databases"
 	$(BIN)/python benchmarks/publish.py $(SECTIONS)
+
+bench-compare: $(INSTALLED)
+	$(BIN)/python benchmarks/compare.py $(BASE:%=--base %) $(SECTIONS)
 
 bench-cluster: $(INSTALLED)
 	@$(PIP_INSTALL) --editable '.[bench]'

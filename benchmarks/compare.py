@@ -1,0 +1,105 @@
+"""The speed of the working tree as a ratio to that of a commit.
+
+The versions alternate in short rounds, so that a change in the machine's speed affects both. Two processes of the same
+code also differ in speed, so each section starts its processes several times.
+"""
+
+import argparse
+import compileall
+import re
+import subprocess
+from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import ExitStack
+from itertools import chain
+from pathlib import Path
+from statistics import median
+
+from compare_work import SECTIONS, Rounds, Section
+from report import duration, header, machine, ratio, report, row
+from rounds import turns
+
+ROOT = Path(__file__).resolve().parent.parent
+PACKAGES = ("cluster", "engine", "schema", "shell")
+"""The folders to which the package `exdbsql` has links."""
+
+Pair = tuple[float, float]
+"""The seconds of the base and of the working tree in one round."""
+
+
+def latest_release() -> str:
+    guide = (ROOT / "docs/upgrading.md").read_text(encoding="utf-8")
+    return str(re.findall(r"(?m)^\| [\d.]+ \| `([0-9a-f]+)`", guide)[-1])
+
+
+def extract(commit: str) -> Path:
+    """Return a folder with the source of a commit. It stays, so that later runs find its bytecode."""
+    command = ["git", "rev-parse", "--verify", "--end-of-options", f"{commit}^{{commit}}"]
+    found = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    if found.returncode:
+        raise SystemExit(f"{commit} is not a commit of this repository")
+    folder = ROOT / ".venv/compared" / found.stdout.strip()
+    folder.mkdir(parents=True, exist_ok=True)
+    archive = subprocess.check_output(["git", "archive", folder.name, "exdbsql", *PACKAGES], cwd=ROOT)
+    subprocess.run(["tar", "-xC", folder], input=archive, check=True)
+    return folder
+
+
+def alternate(base: Rounds, tree: Rounds, seconds: float) -> list[Pair]:
+    """Run rounds until they or the time end. The first is a warm-up, and the versions take turns to begin."""
+    next(base)
+    next(tree)
+    pairs = []
+    for turn in turns(2, seconds):
+        times = {side: next(side, 0.0) for side in ((base, tree) if turn % 2 else (tree, base))}
+        if not times[base]:
+            break
+        pairs.append((times[base], times[tree]))
+    return pairs
+
+
+def summary(name: str, starts: list[list[Pair]]) -> str:
+    pairs = list(chain.from_iterable(starts))
+    times = (duration(median(side)) for side in zip(*pairs, strict=True))
+    overall, *speeds = (median(base / tree for base, tree in some) for some in (pairs, *starts))
+    return row(name, *times, ratio(overall), f"{ratio(min(speeds))} to {ratio(max(speeds))}", len(pairs))
+
+
+def compare(section: Section, source: Path, starts: int, seconds: float) -> Iterator[str]:
+    found = defaultdict(list)
+    for start in range(starts):
+        with ExitStack() as stack:
+            sides = {side: section(stack, side) for side in ((source, ROOT) if start % 2 else (ROOT, source))}
+            for name, rounds in sides[ROOT].items():
+                if name not in sides[source]:
+                    yield row(name, "not supported", *[""] * 4)
+                    return
+                found[name].append(alternate(sides[source][name], rounds, seconds))
+    yield from map(summary, found, found.values())
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("sections", nargs="*", help=f"any of {', '.join(SECTIONS)}; by default all")
+    parser.add_argument("--base", default=latest_release(), help="the commit; by default the latest release")
+    parser.add_argument("--starts", type=int, default=3, help="how often the processes are started")
+    parser.add_argument("--seconds", type=float, default=5, help="time for each workload in each start")
+    options = parser.parse_args()
+    if unknown := set(options.sections) - set(SECTIONS):
+        parser.error(f"unknown section {min(unknown)}; choose from {', '.join(SECTIONS)}")
+    if options.starts < 1:
+        parser.error("--starts must be at least 1")
+    source = extract(options.base)
+    for side in (source, ROOT):
+        for package in ("", *PACKAGES):
+            compileall.compile_dir(side / "exdbsql" / package, quiet=1)
+    report(
+        f"Medians of alternating rounds on {machine()}. A ratio below 1 means that the working tree is slower. "
+        f"The spread is that of the ratios of {options.starts} starts.",
+        [header("Workload", options.base, "Working tree", "Ratio", "Spread", "Rounds")],
+        *(compare(SECTIONS[name], source, options.starts, options.seconds) for name in options.sections or SECTIONS),
+    )
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,153 @@
+"""The sections of `compare.py`. Each starts processes from a source folder, and returns its workloads by name."""
+
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import ExitStack
+from functools import partial
+from itertools import count, repeat
+from pathlib import Path
+from random import Random
+
+import application_work
+import ddl
+import pgbench
+import psycopg
+import statements
+from report import cluster_name
+from servers import exdbsql_nodes, run_together
+
+import exdbsql
+
+Rounds = Iterator[float]
+"""Each step runs a round of a workload and gives its seconds."""
+Section = Callable[[ExitStack, Path], dict[str, Rounds]]
+
+CLIENTS = 3
+TRANSACTIONS = {"Select-only": 600, "TPC-B": 60}
+"""The transactions of each pgbench client in a round."""
+EMBEDDED = ("BEGIN, two updates by key, COMMIT", "TPC-C-style mix of five transactions")
+TABLES = 100
+BATCHES = 20
+DISK_ROWS = 50_000
+
+
+def program(source: Path, code: str) -> list[str]:
+    """Python's arguments to run `code` with the exdbsql in `source`."""
+    paths = [str(source), str(Path(__file__).parent), str(Path(sys.prefix, "released"))]
+    check = "import exdbsql; assert exdbsql.__file__.startswith(sys.path[0])"
+    return ["-c", f"import sys; sys.path[:0] = {paths!r}; {check}; {code}"]
+
+
+def serve(stack: ExitStack, source: Path, nodes: int = 1, flush: bool = False) -> list[str]:
+    command_line = program(source, "from exdbsql.shell.cli import main; main()")
+    return stack.enter_context(exdbsql_nodes(nodes, flush, program=command_line))
+
+
+def connect(stack: ExitStack, source: Path, flush: bool = False) -> psycopg.Connection:
+    (url,) = serve(stack, source, flush=flush)
+    return stack.enter_context(psycopg.connect(url, autocommit=True, prepare_threshold=None))
+
+
+def timed(connection: psycopg.Connection, scripts: Iterable[Sequence[str]]) -> Rounds:
+    for script in scripts:
+        start = time.perf_counter()
+        for sql in script:
+            connection.execute(sql.encode())
+        yield time.perf_counter() - start
+
+
+def pgbench_scripts(nodes: int, stack: ExitStack, source: Path) -> dict[str, Rounds]:
+    def rounds(script: str) -> Rounds:
+        command = [client, "-n", "-b", pgbench.SCRIPTS[script], "-M", "prepared", "-t", TRANSACTIONS[script]]
+        return (1 / pgbench.rate(command, urls, CLIENTS) for _ in count())
+
+    client, urls = pgbench.find_pgbench(), serve(stack, source, nodes)
+    run_together([[client, "-i", urls[-1]]])
+    stack.callback(pgbench.check_balances, urls[0])
+    return {f"pgbench, {cluster_name(nodes).lower()}: {script}": rounds(script) for script in TRANSACTIONS}
+
+
+def run_embedded() -> None:
+    """Run a round of each workload that standard input names, and print its CPU seconds per transaction."""
+    scale, random = application_work.Scale(20_000, 500), Random(0)
+    workloads = {one.name: one for one in application_work.WORKLOADS}
+    with exdbsql.connect() as connection:
+        connection.autocommit = True
+        for sql in application_work.SCHEMA.split(";"):
+            connection.execute(sql)
+        for sql, rows in application_work.initial_rows(scale):
+            connection.executemany(sql, rows)
+        for name in sys.stdin:
+            run = workloads[name.strip()].prepare(connection.cursor().execute, random, scale)
+            start = time.process_time()
+            run()
+            print((time.process_time() - start) / scale.repeats, flush=True)
+
+
+def embedded(stack: ExitStack, source: Path) -> dict[str, Rounds]:
+    def run(name: str) -> float:
+        print(name, file=worker.stdin, flush=True)
+        if not (answer := worker.stdout and worker.stdout.readline()):
+            raise SystemExit(f"the embedded database of {source} has failed")
+        return float(answer)
+
+    command = [sys.executable, *program(source, "import compare_work; compare_work.run_embedded()")]
+    worker = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+    return {f"Embedded: {name}": map(run, repeat(name)) for name in EMBEDDED}
+
+
+def migration_script(name: str) -> list[str]:
+    """Like a migration tool, this reads the catalogs between its changes."""
+    return [
+        "BEGIN",
+        *ddl.migration(name),
+        f"INSERT INTO {name} (name) SELECT g::text FROM generate_series(1, 20) g",
+        "COMMIT",
+        "BEGIN",
+        "SELECT relname FROM pg_class WHERE relkind = 'r' AND pg_table_is_visible(oid)",
+        f"ALTER TABLE {name} ALTER amount TYPE bigint",
+        f"ALTER TABLE {name} ADD UNIQUE (name)",
+        f"SELECT conname FROM pg_constraint c JOIN pg_class t ON t.oid = c.conrelid WHERE t.relname = '{name}'",
+        f"ALTER TABLE {name} RENAME name TO title",
+        f"ALTER TABLE {name} DROP parent",
+        "COMMIT",
+        f"DROP TABLE {name}",
+    ]
+
+
+def migration(stack: ExitStack, source: Path) -> dict[str, Rounds]:
+    connection = connect(stack, source)
+    ddl.grow(connection, 0, TABLES)
+    return {f"A migration among {TABLES} tables": timed(connection, (migration_script(f"m{n}") for n in count()))}
+
+
+def first_runs(stack: ExitStack, source: Path) -> dict[str, Rounds]:
+    """A round is a batch of statements that the server has not seen. Small tables leave mostly the time to plan."""
+    connection = connect(stack, source)
+    for sql in (statements.FOLDER / "schema.sql").read_text(encoding="utf-8").replace("{ROWS}", "1000").split(";\n"):
+        connection.execute(sql.encode())
+    texts = [sql for _, sql in statements.statements()]
+    scripts = (["BEGIN", *texts[first::BATCHES], "ROLLBACK"] for first in range(BATCHES))
+    return {f"First runs of {round(len(texts) / BATCHES)} statements": timed(connection, scripts)}
+
+
+def disk_scan(stack: ExitStack, source: Path) -> dict[str, Rounds]:
+    if not (source / "engine/disk").exists():
+        return {}
+    connection = connect(stack, source, flush=True)
+    connection.execute("CREATE TABLE t (id integer PRIMARY KEY, name text, price numeric(8, 2)) WITH (storage = disk)")
+    connection.execute("INSERT INTO t SELECT g, md5(g::text), g / 7.0 FROM generate_series(1, %s) g", [DISK_ROWS])
+    scan = "SELECT count(*), sum(price) FROM t WHERE name > '8'"
+    return {f"A scan of {DISK_ROWS:,} rows on disk": timed(connection, repeat([scan]))}
+
+
+SECTIONS: dict[str, Section] = {
+    "one-node": partial(pgbench_scripts, 1),
+    "three-nodes": partial(pgbench_scripts, 3),
+    "embedded": embedded,
+    "migration": migration,
+    "first-runs": first_runs,
+    "disk": disk_scan,
+}
