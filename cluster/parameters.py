@@ -14,6 +14,7 @@ from typing import Any
 
 from exdbsql.cluster.core.messages import MAX_MEMBERS
 from exdbsql.cluster.information import NodeInfo
+from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import InvalidParameterError
 
 MAX_NODE_ID = 65_535
@@ -194,8 +195,9 @@ class SslParameters:
     check_hostname: bool = False
 
     def __post_init__(self) -> None:
-        for name in ("cipher_list", "cert_file_pem", "pkey_file_pem", "ca_file", "ca_path"):
-            check_str(f"ssl_params.{name}", getattr(self, name))
+        check_str("ssl_params.cipher_list", self.cipher_list)
+        for name in ("cert_file_pem", "pkey_file_pem", "ca_file", "ca_path"):
+            refuse_url(f"ssl_params.{name}", check_str(f"ssl_params.{name}", getattr(self, name)))
         check_int("ssl_params.max_cert_list", self.max_cert_list, 0, MAX_BYTES)
         if self.verify_mode is not None:
             check_int("ssl_params.verify_mode", self.verify_mode, 0, 7)

@@ -35,6 +35,7 @@ from exdbsql.replication.joining import packed_definitions
 from exdbsql.replication.logged_sequences import ReplicatedSequences
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
+from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.errors import (
     InterfaceError,
@@ -112,6 +113,7 @@ def load_dictionary(schema: str | Path, persistent: bool = False, debug: bool = 
     """
     if not isinstance(schema, str | Path):
         raise InvalidParameterError(f"schema: expected SQL text or a path, got {type(schema).__name__}")
+    refuse_url("schema", schema)
     if persistent:
         _require_disk("persistent")
     dictionary = load_startup_schema(schema)
@@ -226,6 +228,10 @@ def open_database(
         raise InvalidParameterError("clusterParams: init_runtime() was called without cluster=True")
     if clusterParams is not None and not isinstance(clusterParams, ClusterParams):
         raise InvalidParameterError(f"clusterParams: expected ClusterParams, got {type(clusterParams).__name__}")
+    if state_dir is not None:
+        refuse_url("state_dir", state_dir)
+    elif is_disk:  # The name is then part of the path.
+        refuse_url("dbname", dbname)
     memory_limit = _memory_limit(db_segment_size)
     if is_shm:
         if not runtime.is_shm:
@@ -427,7 +433,7 @@ def restore(
     if (dictionary is not None or clusterParams is not None) and not isinstance(dictionary, Dictionary):
         raise InvalidParameterError(f"dictionary: expected a Dictionary, got {type(dictionary).__name__}")
     params = None if clusterParams is None else usable(clusterParams)
-    destination = Destination(as_path(state_dir), dictionary, params, is_disk)
+    destination = Destination(as_path(state_dir, "state_dir"), dictionary, params, is_disk)
     return restore_backup(as_path(path), [destination], token, node, progress)
 
 

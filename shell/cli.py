@@ -8,6 +8,7 @@ import codecs
 import io
 import shlex
 import sys
+from functools import partial
 from importlib.metadata import version
 from itertools import pairwise
 from pathlib import Path
@@ -21,6 +22,7 @@ from exdbsql.shell.subcommands.dump import dump
 from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.importing import import_
 from exdbsql.shell.subcommands.init import init
+from exdbsql.shell.subcommands.paths import LocalPath
 from exdbsql.shell.subcommands.status import status
 
 
@@ -49,7 +51,7 @@ class _ShellCommand(click.Command):
 
 
 @main.command()
-@click.argument("folder", metavar="DIR", type=click.Path(file_okay=False, path_type=Path))
+@click.argument("folder", metavar="DIR", type=LocalPath(file_okay=False))
 @click.option("--add", metavar="HOST", help="Write the certificate and the other files of a new node.")
 @click.option("--host", metavar="HOST", help="Renew only this host's certificate.")
 @click.option(
@@ -75,7 +77,7 @@ def certs(folder: Path, add: str | None, host: str | None, alt_names: tuple[str,
 
 
 @main.command("add-node")
-@click.argument("folder", metavar="DIR", type=click.Path(file_okay=False, path_type=Path))
+@click.argument("folder", metavar="DIR", type=LocalPath(file_okay=False))
 @click.option("--host", metavar="HOST", help="The new node's machine, if DIR was written with --hosts.")
 @click.option(
     "--alt-name", "alt_names", multiple=True, metavar="NAME", help="Another name or address of the host; repeatable."
@@ -117,15 +119,13 @@ def demo() -> None:
 
 
 @main.command()
-@click.argument("folder", metavar="[DIR]", required=False, type=click.Path(path_type=Path))
+@click.argument("folder", metavar="[DIR]", required=False, type=LocalPath())
 @click.option("--listen", metavar="HOST[:PORT]", help="Address for clients.  [default: 127.0.0.1]")
 @click.option(
     "-p", "--port", type=click.IntRange(0, 65535), metavar="N", help="SQL port; 0 takes a free one.  [default: 5500]"
 )
-@click.option("--schema", metavar="FILE", type=click.Path(path_type=Path), help="SQL script for a new database.")
-@click.option(
-    "-c", "--config", metavar="FILE", type=click.Path(path_type=Path), help="A node's TOML file, instead of DIR."
-)
+@click.option("--schema", metavar="FILE", type=LocalPath(), help="SQL script for a new database.")
+@click.option("-c", "--config", metavar="FILE", type=LocalPath(), help="A node's TOML file, instead of DIR.")
 @click.option("--until-eof", is_flag=True, help="Also stop when standard input closes, as a parent's pipe does.")
 def serve(
     folder: Path | None, listen: str | None, port: int | None, schema: Path | None, config: Path | None, until_eof: bool
@@ -207,11 +207,14 @@ def shell(
 
     Exit codes: 0 done, 1 a statement failed, 2 no connection, 3 a script stopped at an error.
     """
+    from exdbsql.schema.base.local_paths import refuse_url
     from exdbsql.shell.app import ShellOptions, run_shell
     from exdbsql.shell.connection.targets import server_url
 
     if (host, port, username, dbname) != (None, None, None, None):
         target = or_exit(lambda: server_url(target, host, port, username, dbname), code=2)
+    for file in files:
+        or_exit(partial(refuse_url, "--file", file), code=3)
     for variable in variables:
         if "=" not in variable or not variable.partition("=")[0].isidentifier():
             raise click.BadParameter(f'"{variable}" is not of the form NAME=VALUE', param_hint="--set")
@@ -232,9 +235,7 @@ def shell(
 @main.command()
 @click.argument("address", metavar="HOST:PORT")
 @click.option("--timeout", default=2000, show_default=True, help="Milliseconds to wait for an answer.")
-@click.option(
-    "-c", "--config", metavar="FILE", type=click.Path(path_type=Path), help="Use this node's secret and certificate."
-)
+@click.option("-c", "--config", metavar="FILE", type=LocalPath(), help="Use this node's secret and certificate.")
 def discover(address: str, timeout: int, config: Path | None) -> None:
     """List the members of the cluster that answers at HOST:PORT (a node's cluster port)."""
     import exdbsql

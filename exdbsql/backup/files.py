@@ -11,6 +11,7 @@ from typing import Final
 from exdbsql.backup.information import PathName
 from exdbsql.engine.log.wal import io_error
 from exdbsql.schema.base.disk_sync import sync_data, sync_file, sync_folder
+from exdbsql.schema.base.local_paths import local_path, refuse_url
 from exdbsql.schema.errors import InvalidParameterError
 
 UNFINISHED: Final = ".partial"
@@ -18,11 +19,12 @@ SYNC_BYTES: Final = 4 << 20
 """Data is synced in steps of this size, because one large sync would delay the log's syncs on the same disk."""
 
 
-def as_path(name: PathName) -> Path:
+def as_path(name: PathName, option: str = "path") -> Path:
     """Check a path that the application gave."""
     if not isinstance(name, str | os.PathLike) or not os.fspath(name) or "\0" in os.fspath(name):
         raise InvalidParameterError(f"expected a path, got {name!r}")
-    return Path(os.path.expanduser(name))
+    refuse_url(option, name)
+    return local_path(option, os.path.expanduser(name))
 
 
 @contextmanager

@@ -20,6 +20,7 @@ from typing import Any
 from exdbsql.auth.tls import SSL_MODES, SYSTEM_ROOTS
 from exdbsql.common.address import LIBPQ_SCHEMES, LIBPQ_VARIABLES, Target
 from exdbsql.common.startup_options import parse_options
+from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import InterfaceError
 
 LONGEST_S = 86400.0
@@ -102,6 +103,7 @@ def _root_certificate(text: str) -> str:
     """The path is made absolute, because a failover may read the file after a change of directory."""
     if not text or not text.isprintable():
         raise InterfaceError(f"sslrootcert: expected a file name, got {text!r}")
+    refuse_url("sslrootcert", text)
     return text if text == SYSTEM_ROOTS else os.path.abspath(os.path.expanduser(text))
 
 

@@ -180,7 +180,8 @@ def parse_target(text: str) -> Target:
         raise InterfaceError(
             f"unknown scheme {parts.scheme!r} in {_without_password(text)!r}",
             sqlstate=states.INVALID_PARAMETER_VALUE,
-            hint="a target over the network looks like exdb://127.0.0.1:5500/ or postgresql://exdb@127.0.0.1:5500/exdb",
+            hint="a target over the network looks like exdb://127.0.0.1:5500/ or postgresql://exdb@127.0.0.1:5500/exdb; "
+            f'a folder cannot be a URL. For data in a local folder "{parts.scheme}:", write ./{parts.scheme}:/...',
         )
     # An @ in the name of an option means that a ? in the password has started the query.
     if parts is not None and not re.search(r"(^|&)[^=&]*@", parts.query):

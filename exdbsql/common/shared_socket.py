@@ -18,6 +18,7 @@ from typing import Final
 
 from exdbsql.common.address import SharedName
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.local_paths import local_path
 from exdbsql.schema.errors import OperationalError
 
 FOLDER_VARIABLE: Final = "EXDBSQL_SHARED_DIR"
@@ -42,7 +43,7 @@ def shared_file(name: SharedName, kind: str) -> Path:
 
 
 def _folder() -> Path:
-    folder = Path(os.environ.get(FOLDER_VARIABLE) or f"/tmp/exdbsql-{os.geteuid()}")
+    folder = local_path(FOLDER_VARIABLE, os.environ.get(FOLDER_VARIABLE) or f"/tmp/exdbsql-{os.geteuid()}")
     try:
         folder.mkdir(mode=0o700, exist_ok=True)
         found = folder.lstat()

@@ -46,6 +46,7 @@ from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.query.filters.constants import with_parameters
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import decode_file
+from exdbsql.schema.base.local_paths import local_path, refuse_url
 from exdbsql.schema.errors import Error, InterfaceError, InvalidParameterError
 from exdbsql.schema.model.table import StorageOption
 from exdbsql.schema.syntax.parse import parse_expression
@@ -80,6 +81,15 @@ def _share_of_memory(text: str) -> str:
     return text
 
 
+def _local_path(text: str) -> str:
+    try:
+        refuse_url("", text)
+    except InvalidParameterError as error:
+        raise ValueError(f"{error.message.removeprefix(': ')}. {error.hint}") from None
+    return text
+
+
+LocalPath = Annotated[str, AfterValidator(_local_path)]
 ListenAddress = Annotated[str, AfterValidator(_address_to_listen)]
 NodeAddress = Annotated[str, AfterValidator(_address_of_node)]
 
@@ -92,8 +102,8 @@ class DatabaseSection(_Section):
     """``[database]``: the schema and storage settings."""
 
     name: str = Field(min_length=1, max_length=63)
-    schema_file: str = Field(alias="schema", min_length=1)
-    state_dir: str | None = None
+    schema_file: LocalPath = Field(alias="schema", min_length=1)
+    state_dir: LocalPath | None = None
     is_disk: bool = False
     memory: Annotated[str, AfterValidator(_share_of_memory)] | None = None
     db_segment_size: int = Field(default=0, ge=0)
@@ -118,9 +128,9 @@ class SqlSection(_Section):
     allow_remote: bool = False
     auth: Literal["auto", "password", "trust"] | None = None
     admin_password: SecretStr | None = Field(default=None, strict=False)
-    admin_password_file: str | None = None
-    ssl_cert_file: str | None = None
-    ssl_key_file: str | None = None
+    admin_password_file: LocalPath | None = None
+    ssl_cert_file: LocalPath | None = None
+    ssl_key_file: LocalPath | None = None
     require_ssl: bool = False
     use_stored_roles: bool = True
     authentication_timeout: float = Field(default=10.0, gt=0, le=3600)
@@ -176,7 +186,7 @@ class _ScheduleSection(_Section):
 class BackupSection(_ScheduleSection):
     """``[backup]``: scheduled backups."""
 
-    directory: str = Field(min_length=1)
+    directory: LocalPath = Field(min_length=1)
     interval: str = "1d"
     keep: int = Field(default=7, ge=1)
     all_nodes: bool = False
@@ -280,7 +290,7 @@ class ClusterSection(_Section):
     mode_mask: int = Field(default=0, ge=0)
     listen: NodeAddress | None = None
     secret: str | None = Field(default=None, repr=False)
-    secret_file: str | None = Field(default=None, min_length=1)
+    secret_file: LocalPath | None = Field(default=None, min_length=1)
     secret_required: bool = True
     hub_only: bool = False
 
@@ -305,7 +315,7 @@ class ClusterSection(_Section):
     def _as_parameters(self) -> "ClusterSection":
         """What only the cluster's own check finds."""
         try:
-            self.model_copy(update={"secret_file": None}).parameters()
+            self.model_copy(update={"secret_file": None}).parameters(resolve=lambda name: Path(name).absolute())
         except InvalidParameterError as error:
             raise ValueError(_in_one_line(error)) from None
         return self
@@ -422,7 +432,7 @@ def load_config(path: str | Path) -> NodeConfig:
         InterfaceError: sqlstate F0000; the file cannot be read, is not TOML, or has a key or value that is wrong. The
             message begins with the file's name and names the key.
     """
-    path = Path(path)
+    path = local_path("path", path)
     values = read_config(path)
     variables = apply_overrides(values, NodeConfig, os.environ)
     try:

@@ -21,6 +21,7 @@ from exdbsql.client.remote_session import connect_remote
 from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.daemon.ports import reserve_ports
 from exdbsql.dbapi.connection import Connection
+from exdbsql.schema.base.local_paths import local_path
 from exdbsql.schema.errors import Error
 
 START_TIMEOUT_S: Final = 60.0
@@ -60,7 +61,7 @@ class LocalCluster:
         The nodes ignore ``EXDBSQL_*`` variables, which could point them to another server's port or data.
         """
         environment = {name: text for name, text in os.environ.items() if not name.upper().startswith("EXDBSQL_")}
-        cluster = cls(folder.absolute(), environment=environment)
+        cluster = cls(local_path("folder", folder).absolute(), environment=environment)
         with ExitStack() as reservations:
             first = reserve_ports(3 * nodes, reservations).start
             http_port = first + 2 * nodes if http else None

@@ -5,6 +5,7 @@ out, because they describe one node's role. No other file changes: the members s
 """
 
 import json
+import os
 import re
 import stat
 import tomllib
@@ -56,7 +57,8 @@ def add_local_node(folder: Path) -> Path:
     for section, address in _listeners(model):
         values.setdefault(section, {})["listen"] = _shifted(address, step)
     if model.database.state_dir is not None:
-        state = values["database"]["state_dir"] = str(Path(model.database.state_dir).parent / f"state{node_id}")
+        parent = os.path.dirname(model.database.state_dir.rstrip("/"))  # pathlib would drop the "./" of "./s3:/"
+        state = values["database"]["state_dir"] = os.path.join(parent, f"state{node_id}")
         if any(model.resolve(state).glob("*")):
             raise _refused(f"{model.resolve(state)} is not empty", "A new node starts without data. Move it away.")
 

@@ -14,6 +14,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.log.wal import is_free
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.local_paths import local_path
 from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.errors import InterfaceError, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -82,7 +83,7 @@ def checked_folder(target: str | Path) -> Path:
     if ":memory:" in text or "\0" in text:
         raise InterfaceError(f"{text!r} is not a directory", hint="connect() opens a database in memory")
     try:
-        path = Path(target).expanduser().resolve()
+        path = local_path("target", target).expanduser().resolve()
         if not path.exists():
             _refuse_address(text)
             return path

@@ -9,6 +9,7 @@ from exdbsql.auth.tls import ServerCertificate
 from exdbsql.common.address import DEFAULT_HTTP_ADDRESS, check_host_name, parse_address
 from exdbsql.database.database import Database
 from exdbsql.metrics.service import HttpService
+from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import InvalidParameterError
 from exdbsql.server.shared_database import SharedDatabase
 
@@ -40,6 +41,8 @@ def serve_http(
         raise InvalidParameterError(f"allowed_hosts: expected a list of names, got {allowed_hosts!r}")
     if auth not in ("auto", "password", "trust"):
         raise InvalidParameterError(f'auth: expected "auto", "password" or "trust", got {auth!r}')
+    refuse_url("ssl_cert_file", ssl_cert_file or "")
+    refuse_url("ssl_key_file", ssl_key_file or "")
     if bool(ssl_cert_file) != bool(ssl_key_file):
         raise InvalidParameterError("ssl_cert_file and ssl_key_file must be set together")
     try:

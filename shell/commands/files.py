@@ -11,6 +11,7 @@ import click
 
 from exdbsql.commands.copy.replaced_file import replacing
 from exdbsql.dbapi.connection import Connection
+from exdbsql.schema.base.local_paths import local_path, refuse_url
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.commands.variables import assign, unquote
 from exdbsql.shell.execution import executor
@@ -45,6 +46,7 @@ def set_encoding(context: Context, argument: str) -> Outcome:
 
 def output_to(context: Context, argument: str) -> None:
     """``\\o [FILE]``"""
+    refuse_url("\\o", unquote(argument))
     try:
         context.output.redirect(unquote(argument) or None)
     except OSError as error:
@@ -56,7 +58,7 @@ def dump(context: Context, argument: str) -> None:
     from exdbsql.shell.execution.dump import write_dump  # loads the engine
 
     with ExitStack() as stack:
-        file = stack.enter_context(opened_file(unquote(argument), replacing)) if argument else None
+        file = stack.enter_context(opened_file("\\dump", unquote(argument), replacing)) if argument else None
         progress = stack.enter_context(progress_bar("dump")) if file else lambda done, total: None
         write = file.write if file else lambda data: context.output.write(data.decode())
         warnings = context.link.call(lambda con: write_dump(cast(Connection, con), write, progress), "")
@@ -76,6 +78,7 @@ def run_program(context: Context, argument: str) -> None:
 
 def edited_text(context: Context, command: str, text: str, path: str = "") -> str:
     """Edit the file at `path`, or else `text`. Returns "" if `text` was not saved."""
+    refuse_url(f"\\{command}", path)
     if not context.interactive:
         raise CommandError(f"\\{command} needs a terminal")
     try:
@@ -103,7 +106,9 @@ def history(context: Context, argument: str) -> None:
         context.output.show((line for entry in entries for line in entry.split("\n")), context.settings)
         return
     try:
-        Path(argument).expanduser().write_text("".join(f"{entry}\n" for entry in entries), encoding="utf-8")
+        local_path("\\s", argument).expanduser().write_text(
+            "".join(f"{entry}\n" for entry in entries), encoding="utf-8"
+        )
     except OSError as error:
         raise CommandError(f"cannot write to {argument}: {error.strerror}") from error
 
@@ -112,9 +117,11 @@ def commands(run_file: Callable[[Context, str], Outcome]) -> tuple[Command, ...]
     """The rows of this module; `run_file` runs a script, for ``\\i``."""
 
     def include(context: Context, argument: str) -> Outcome:
+        refuse_url("\\i", unquote(argument))
         return run_file(context, unquote(argument))
 
     def include_relative(context: Context, argument: str) -> Outcome:
+        refuse_url("\\ir", unquote(argument))
         folder = Path(context.script.name if context.script else "").parent
         return run_file(context, argument and str(folder / os.path.expanduser(unquote(argument))))
 

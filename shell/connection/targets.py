@@ -28,6 +28,7 @@ from exdbsql.common.address import (
     parse_target,
     split_url,
 )
+from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.shell.connection.database import Connection
@@ -46,6 +47,7 @@ def link_to(target: str | None, *, read_only: bool = False) -> Link:
     if target is None or target == MEMORY:
         return Link(MEMORY, lambda: _connect(None, read_only), embedded=True)
     if _is_path(target):
+        refuse_url("TARGET", target)
         return Link(target, lambda: _connect(target, read_only), embedded=True)
     if is_remote_target(target):
         parsed = parse_target(target)

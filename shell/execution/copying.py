@@ -22,6 +22,7 @@ from exdbsql.commands.copy.statement import Copy
 from exdbsql.common.result import Result, result_of
 from exdbsql.dbapi.connection import Connection
 from exdbsql.schema.base.encodings import BYTE_ORDER_MARK
+from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.base.statements import first_word
 from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import Error
@@ -142,12 +143,12 @@ def copy_with_file(context: Context, argument: str) -> None:
         result = run_stream_copy(context, copy, sql)
     elif is_from:
         with (
-            opened_file(name, lambda path: path.open("rb")) as file,
+            opened_file("\\copy", name, lambda path: path.open("rb")) as file,
             contextlib.closing(_pieces_of(context, file)) as pieces,
         ):
             result = copy_from(context, sql, pieces)
     else:
-        with opened_file(name, replacing) as file:
+        with opened_file("\\copy", name, replacing) as file:
             result = copy_to(context, sql, file.write)
         result = replace(result, tag=f"COPY {result.rowcount}")
     for notice in result.notices:
@@ -176,7 +177,7 @@ def _copy_parquet(context: Context, sql: str, name: str | None) -> Result:
     if name is None or copy is None:
         raise CommandError("FORMAT parquet needs a file name")
     work = load_parquet if copy.is_from else save_parquet
-    with opened_file(name, (lambda path: path.open("rb")) if copy.is_from else replacing) as file:
+    with opened_file("\\copy", name, (lambda path: path.open("rb")) if copy.is_from else replacing) as file:
         return context.link.call(lambda connection: work(cast(Connection, connection), copy, file), sql)
 
 
@@ -194,8 +195,11 @@ def _pieces_of(context: Context, file: BinaryIO) -> Generator[bytes, None, None]
 
 
 @contextlib.contextmanager
-def opened_file(name: str, opened: Callable[[Path], AbstractContextManager[BinaryIO]]) -> Iterator[BinaryIO]:
-    """Open a file that a command names. Raises CommandError."""
+def opened_file(
+    command: str, name: str, opened: Callable[[Path], AbstractContextManager[BinaryIO]]
+) -> Iterator[BinaryIO]:
+    """Open a file that a command names. Raises CommandError, and InvalidParameterError for a URL."""
+    refuse_url(command, name)
     with contextlib.ExitStack() as stack:
         try:
             file = stack.enter_context(opened(Path(os.path.expanduser(name))))

@@ -15,6 +15,7 @@ from tempfile import TemporaryDirectory
 from typing import Final
 
 from exdbsql.schema.base.encodings import BYTE_ORDER_MARK, marked_encoding
+from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import DataError, Error, InterfaceError
 from exdbsql.shell.importing.steps import Options, Plan
 
@@ -48,13 +49,16 @@ def open_plan(source: str, options: Options) -> Iterator[Plan]:
     """Opens a path, a PostgreSQL URL, or standard input for ``-``."""
     if re.match(r"\w[\w+]*://", source):
         if not source.startswith(("postgresql://", "postgres://")) or options.format not in (None, "postgresql"):
-            raise InterfaceError("only PostgreSQL can be read through a URL", hint="Give a dump or a database file.")
+            folder = source.partition("/")[0]
+            hint = f'Give a dump or a database file. For data in a local folder "{folder}", write ./{folder}/...'
+            raise InterfaceError("only PostgreSQL can be read through a URL", hint=hint)
         from exdbsql.shell.importing.postgresql.source import open_server
 
         _check_options("postgresql", options)
         with open_server(source, options) as plan:
             yield plan
         return
+    refuse_url("SOURCE", source)
     with _plain_file(source) as path:
         found = options.format or detect_format(path)
         _check_options(found, options)

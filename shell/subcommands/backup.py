@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, TypeVar
 import click
 
 from exdbsql.shell.subcommands.exits import or_exit
+from exdbsql.shell.subcommands.paths import LocalPath
 
 if TYPE_CHECKING:
     from exdbsql.backup.information import BackupInfo, Progress
@@ -20,7 +21,7 @@ T = TypeVar("T")
 
 @click.command()
 @click.argument("target")
-@click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
+@click.argument("file", type=LocalPath(dir_okay=False))
 @click.option("--all-nodes", is_flag=True, help="Include the LOCAL and DISTRIBUTED rows of every member.")
 def backup(target: str, file: Path, all_nodes: bool) -> None:
     """Write a backup of the running or closed database TARGET to FILE.
@@ -61,15 +62,15 @@ def locate(target: str) -> str:
 
 
 @click.command()
-@click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
-@click.argument("folder", metavar="[DIR]", required=False, type=click.Path(file_okay=False, path_type=Path))
+@click.argument("file", type=LocalPath(dir_okay=False))
+@click.argument("folder", metavar="[DIR]", required=False, type=LocalPath(file_okay=False))
 @click.option(
     "-c",
     "--config",
     "configs",
     multiple=True,
     metavar="FILE",
-    type=click.Path(path_type=Path),
+    type=LocalPath(),
     help="Restore the node with this TOML file, instead of DIR; repeatable.",
 )
 @click.option("--token", metavar="TEXT", help="A new text, the same on all nodes that are restored separately.")
@@ -122,7 +123,7 @@ def _destination(path: Path) -> "Destination":
 
 
 @click.command()
-@click.argument("path", metavar="FILE|DIR", type=click.Path(path_type=Path))
+@click.argument("path", metavar="FILE|DIR", type=LocalPath())
 @click.option("--digests", is_flag=True, help="Print the table_digest() of each table in a backup.")
 @click.option("--no-replay", is_flag=True, help="Check the records of a directory without loading its rows.")
 def verify(path: Path, digests: bool, no_replay: bool) -> None:

@@ -9,6 +9,7 @@ import click
 
 from exdbsql.shell.subcommands.backup import locate, run_with_progress, warn
 from exdbsql.shell.subcommands.exits import or_exit
+from exdbsql.shell.subcommands.paths import LocalPath
 
 if TYPE_CHECKING:
     from exdbsql.backup.information import Progress
@@ -16,7 +17,7 @@ if TYPE_CHECKING:
 
 @click.command()
 @click.argument("target")
-@click.option("-f", "--file", type=click.Path(dir_okay=False, path_type=Path), help="Write to this file.")
+@click.option("-f", "--file", type=LocalPath(dir_okay=False), help="Write to this file.")
 def dump(target: str, file: Path | None) -> None:
     """Write the database TARGET as a SQL script to standard output.
 

@@ -118,11 +118,11 @@ def import_(
 def _place(target: str) -> str:
     """Returns the argument for `connect`. Unlike in the shell, a bare word is a folder."""
     from exdbsql.common.address import is_remote_target
+    from exdbsql.schema.base.local_paths import refuse_url
 
     if is_remote_target(target) or re.fullmatch(r"[^/]+:\d+", target):
         return locate(target)
-    if "://" in target:
-        raise click.UsageError("the URL of TARGET must begin with exdb:// or postgresql://")
+    refuse_url("TARGET", target)
     return os.path.abspath(os.path.expanduser(target))
 
 

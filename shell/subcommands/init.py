@@ -8,13 +8,14 @@ from urllib.parse import quote
 import click
 
 from exdbsql.shell.subcommands.exits import or_exit
+from exdbsql.shell.subcommands.paths import LocalPath
 
 if TYPE_CHECKING:
     from exdbsql.daemon.initialize import InitPlan
 
 
 @click.command()
-@click.argument("folder", metavar="DIR", type=click.Path(file_okay=False, path_type=Path))
+@click.argument("folder", metavar="DIR", type=LocalPath(file_okay=False))
 @click.option("--hosts", metavar="A,B,C", help="Write a durable cluster with TLS and passwords, one folder per host.")
 @click.option("--nodes", type=int, help="Number of voting nodes on this machine.  [default: 3, or 1 with --sites]")
 @click.option("--sites", metavar="A,B,C", help="Also write sites that can work offline. The other nodes are their hub.")
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 @click.option(
     "--schedules",
     metavar="FILE",
-    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    type=LocalPath(exists=True, dir_okay=False),
     help="The schedules of each site, in place of the sample tables and their schedules.",
 )
 @click.option("--sql-port", default=5500, show_default=True, help="SQL port. Without --hosts, node i adds i.")

@@ -19,6 +19,7 @@ from exdbsql.commands.copy.replaced_file import replacing
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.common.result import Answer
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 
 
@@ -46,6 +47,7 @@ def run_copy(session: CommandSession, copy: Copy) -> Answer:
             hint="Use COPY ... FROM STDIN or TO STDOUT (\\copy in the shell) for client files. To allow server "
             "files, set server_files = true under [sql] in the node's configuration.",
         )
+    refuse_url("COPY", copy.file, states.UNDEFINED_FILE if copy.is_from else states.INVALID_NAME)
     return _from_file(session, copy, copy.file) if copy.is_from else _to_file(session, copy, copy.file)
 
 

@@ -7,6 +7,8 @@ from urllib.parse import quote, urlencode
 
 from sqlalchemy import URL, exc
 
+from exdbsql.schema.base.local_paths import local_path
+
 
 def url_arguments(url: URL) -> dict[str, Any]:
     """The keyword arguments of `target_of`. Hosts in the query string follow the URL's own host."""
@@ -21,7 +23,7 @@ def target_of(host: str | Sequence[str] = (), database: str | Path | None = None
     if not host:
         if options:
             raise exc.ArgumentError(f"an exdbsql URL without a host does not accept {', '.join(options)}")
-        return Path(database) if database and database != ":memory:" else None
+        return local_path("database", database) if database and database != ":memory:" else None
     port = options.pop("port", None)
     hosts = (host if isinstance(host, str) else ",".join(host)).split(",")
     user, password = (quote(options.pop(name, None) or "", safe="") for name in ("user", "password"))

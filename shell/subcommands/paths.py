@@ -1,0 +1,23 @@
+"""The type of the command line's files and folders."""
+
+import os
+from pathlib import Path
+from typing import Any
+
+import click
+
+from exdbsql.shell.subcommands.exits import or_exit
+
+
+class LocalPath(click.Path):
+    """Gives a `Path`, and refuses a URL."""
+
+    def __init__(self, **checks: Any) -> None:
+        super().__init__(path_type=Path, **checks)
+
+    def convert(self, value: str | os.PathLike[str], param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        from exdbsql.schema.base.local_paths import local_path
+
+        assert param is not None
+        name = param.opts[-1] if isinstance(param, click.Option) else param.human_readable_name.strip("[]")
+        return super().convert(or_exit(lambda: local_path(name, value)), param, ctx)
