@@ -14,6 +14,7 @@ from time import monotonic, sleep
 from typing import Any, Final, Protocol
 
 from exdbsql.engine.builds.pacing import Pacing
+from exdbsql.engine.disk.binding import HAS_ROCKSDB, INSTALLING, require_rocksdb
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.advisory_work import advisory
@@ -76,6 +77,8 @@ class Placement:
     def __init__(self, database: Tables, given: StorageSettings | None = None) -> None:
         self._database = database
         self.settings = given or settings.DEFAULT
+        if self.settings.default == "disk":
+            require_rocksdb("storage = disk")
         self.spill_bytes = self.settings.spill_bytes(database.memory_limit)
         self.rows_until_review = 0
         self.moves: dict[TableStore, Move] = {}
@@ -89,12 +92,16 @@ class Placement:
 
     @property
     def budget(self) -> int | None:
-        """The bytes for tables in memory, or None in a database without a data directory."""
+        """The bytes for tables in memory, or None in a database without a data directory or without RocksDB."""
         database = self._database
-        return None if database.disk.folder is None else self.settings.budget_bytes(database.memory_limit)
+        if database.disk.folder is None or not HAS_ROCKSDB:
+            return None
+        return self.settings.budget_bytes(database.memory_limit)
 
     def option_of(self, table: Table) -> StorageOption:
         """Return the option that applies to a table on this node."""
+        if not HAS_ROCKSDB:
+            return "memory"
         return self.settings.default if table.storage == "auto" else table.storage
 
     def allows_disk(self, table: Table) -> bool:
@@ -170,6 +177,8 @@ class Placement:
             if store.is_on_disk:  # its predecessor, whose dots it has, may have been in memory
                 with suppress(DiskError):
                     move_dots(store.distributed, self._database.disk)
+            if store.definition.storage == "disk" and not HAS_ROCKSDB:
+                log.warning('table "%s" stays in memory: rocksdict is missing. %s', bare_name(store.name), INSTALLING)
             if not self._is_misplaced(store):
                 continue
             if store.count() <= STEP_ROWS and not store.is_on_disk:
