@@ -6,6 +6,7 @@ import gc
 import os
 import signal
 import sys
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -19,6 +20,8 @@ from exdbsql.engine.txn.large import spilling
 HERE = Path(__file__).parent
 # Behind the package, which tests/exdbsql must not hide. examples/ is no package either: the tests use its modules as a reader would.
 sys.path += [str(HERE), str(HERE.parent / "examples")]
+
+import advisory_failures
 
 import hang_watchdog
 import loopback
@@ -65,6 +68,18 @@ def pytest_runtest_makereport(call: pytest.CallInfo):
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(hang_watchdog.Watchdog())
+    descriptor, path = tempfile.mkstemp(prefix="exdbsql-advisory-")
+    os.close(descriptor)
+    config.add_cleanup(Path(path).unlink)
+    os.environ[advisory_failures.VARIABLE] = path
+    advisory_failures.record()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_teardown():
+    yield
+    if logged := advisory_failures.take():
+        pytest.fail(logged, pytrace=False)
 
 
 def pytest_collection_finish() -> None:

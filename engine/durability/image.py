@@ -10,7 +10,7 @@
     ["dots", table id, [[key, origin, counter], ...]]                of DISTRIBUTED tables, any number
     ["vector", table id, knowledge, floor, conflicts...]             of DISTRIBUTED tables
     ["sequences", [[id, next value], ...]]
-    ["row ids", last id]                                             with a DISTRIBUTED table without a primary key
+    ["row ids", last id]                                             written by release 0.3.0; ignored
     ["end", number of rows]
 
 On a cluster node, the image contains only LOCAL and DISTRIBUTED rows.
@@ -28,7 +28,6 @@ from exdbsql.engine.durability.table_reader import pinned_chunks, row_chunks, ro
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.disk.dots import DiskDots, open_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore, open_saved
-from exdbsql.engine.mvcc.row_ids import ships_row_ids
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Block
 from exdbsql.engine.txn.transaction import Transaction
@@ -82,9 +81,7 @@ def image(
         if (dots := store.distributed) is not None
     ]
     definitions = dictionary_to_wire(database.dictionary) if kinds == ALL else None
-    heads = [pack(["head", FORMAT, transaction.position, definitions])]
-    if database.records_layouts and any(map(ships_row_ids, stores)):
-        heads.append(pack(["row ids", next(database.row_ids.unused)]))
+    head = pack(["head", FORMAT, transaction.position, definitions])
     sequences = database.sequences.as_kept() if kinds == ALL else []
     references = []
     if saved is not None:
@@ -98,7 +95,7 @@ def image(
             pack(["saved", one.definition.id, one.saved_state()]) for one in stores if isinstance(one, DiskStore)
         ]
         stores = [store for store in stores if not store.is_on_disk]
-    chunks = _chunks(transaction, [*heads, *references], stores, numbered, sequences, by_column)
+    chunks = _chunks(transaction, [head, *references], stores, numbered, sequences, by_column)
     next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
     return chunks
 
@@ -222,10 +219,6 @@ def _load_sequences(database: "Database", upcoming: Any) -> None:
     database.sequences.replace(dict(upcoming))
 
 
-def _load_row_ids(database: "Database", last: int) -> None:
-    database.row_ids.continue_after([last])
-
-
 _LOADERS: Final[Mapping[str, Callable[..., None]]] = {
     "head": _load_head,
     "saved": _load_saved,
@@ -233,5 +226,5 @@ _LOADERS: Final[Mapping[str, Callable[..., None]]] = {
     "dots": _load_dots,
     "vector": _load_vector,
     "sequences": _load_sequences,
-    "row ids": _load_row_ids,
+    "row ids": lambda database, last: None,
 }

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database
@@ -12,9 +12,9 @@ from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.logged_parts import LoggedParts, Parts
 from exdbsql.engine.log.redo import SPILLED, take_in
+from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.empty_stack import with_room
-from exdbsql.engine.mvcc.row_ids import ships_row_ids
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import DotRun, StoreDots
@@ -26,8 +26,13 @@ from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.write_set import WriteSet, key_from_wire, rows_by_key
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.steps import run_steps
-from exdbsql.schema.errors import OperationalError, ProtocolError
-from exdbsql.schema.sqlstate import DATA_CORRUPTED
+
+_GATHERED: Final = ("row", "rows", "sequence")
+"""The kinds of record that do not need the rows of earlier ones."""
+
+
+def _records(first: int, last: int) -> str:
+    return f"{f'log record {last}' if first == last else f'log records {first} to {last}'} after the checkpoint"
 
 
 class Replay:
@@ -52,25 +57,44 @@ class Replay:
         }
 
     def play(self, record: Sequence[Any]) -> None:
-        """Apply one decoded record.
+        """Apply one decoded record, whose parts are joined."""
+        self._gather(*record)
+        self._gathering.publish()
+
+    def play_all(self, records: Iterable[Sequence[Any]], before_record: Callable[[int], None] | None = None) -> None:
+        """Apply the records after a checkpoint. Consecutive changes of rows are published together.
+
+        With `before_record`, each record is published alone. That function gets the number of applied records.
 
         Raises:
-            OperationalError: XX001, it does not fit the database as it is.
+            OperationalError: XX001, a record cannot be applied.
         """
-        self.play_all((record,))
+        parts, first, number = LoggedParts(self._database.disk), 1, 0
+        for number, record in enumerate(records, 1):
+            if before_record is not None:
+                before_record(number - 1)
+            is_alone = before_record is not None or record[0] not in _GATHERED
+            if is_alone:
+                self._publish_records(first, number - 1)
+                first = number
+            try:
+                if joined := parts.join(record):
+                    self._gather(*joined)
+            except Exception as problem:
+                raise cannot_apply(_records(first, number), problem) from problem
+            if is_alone:
+                self._publish_records(first, number)
+                first = number + 1
+        self._publish_records(first, number)
 
-    def play_all(self, records: Iterable[Sequence[Any]]) -> None:
-        """Like `play`. Consecutive changes of rows are published together."""
+    def _gather(self, kind: str, *parts: Any) -> None:
+        self._kinds[kind](*parts)
+
+    def _publish_records(self, first: int, last: int) -> None:
         try:
-            for kind, *parts in filter(None, map(LoggedParts(self._database.disk).join, records)):
-                if kind not in ("row", "rows", "sequence"):
-                    self._gathering.publish()
-                self._kinds[kind](*parts)
             self._gathering.publish()
-        except (KeyError, TypeError, ValueError, IndexError, ProtocolError) as problem:
-            raise OperationalError(
-                f"cannot apply a log record: {type(problem).__name__} {problem}", sqlstate=DATA_CORRUPTED
-            ) from problem
+        except Exception as problem:
+            raise cannot_apply(_records(first, last), problem) from problem
 
     def prepare(self, changes: Sequence[Any], ddl: bytes | Sequence[str] = ()) -> PreparedCommit:
         """Restore the reservations of an in-doubt commit.
@@ -154,11 +178,7 @@ class Replay:
         self._database.exchange.log.install_again(operation, dict(first_dots))
 
     def _changes(self, changes: Sequence[Any]) -> Changes:
-        made: Changes = [(store := self._store(one), self._writes(keys, rows, store)) for one, keys, rows in changes]
-        for store, writes in made:
-            if ships_row_ids(store):
-                self._database.row_ids.continue_after(writes)
-        return made
+        return [(store := self._store(one), self._writes(keys, rows, store)) for one, keys, rows in changes]
 
     def _written(self, changes: Sequence[Any]) -> Written:
         return {table_id: self._writes(keys, rows) for table_id, keys, rows in changes}

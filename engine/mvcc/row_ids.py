@@ -1,42 +1,71 @@
-"""Allocates hidden row ids for tables without a primary key.
+"""Allocates the hidden row IDs of tables without a primary key.
 
-Ids must be unique across nodes without coordination. A standalone database counts from 1. In a cluster, an id is the
-sum of ``(node id + 1) << 52``, the process start time in milliseconds since 2025 ``<< 12``, and a counter. A restarted
-node could repeat an id only if its clock went back, or it averaged more than 4,096 inserts per millisecond.
+A standalone database counts from 1, and continues after its highest ID at each start. A cluster node cannot do that,
+because it may have lost its state or returned to a backup. Its IDs are unique for these reasons:
 
-An id in a DISTRIBUTED table lives on in other nodes after its row and its dot have vanished here. Recovery therefore
-also continues after the ids in the checkpoint and in the log, whatever the clock says.
+- **Replicated and LOCAL tables.** Each node counts in its own range of ``2**52`` IDs. An insert skips the IDs that its
+  transaction sees. A row that it cannot see yet causes a write conflict.
+- **DISTRIBUTED tables.** Earlier rows may exist only on other nodes, where an insert cannot look. These IDs are wider,
+  and each start of a node draws 60 random bits for them.
+
+The clock only makes the IDs of a later start greater, so that ``ctid`` follows the order of insertion.
 """
 
+import secrets
 import time
-from collections.abc import Iterable
-from itertools import chain, count
+from collections.abc import Callable, Iterable
+from itertools import chain
 from typing import TYPE_CHECKING, Final
+
+from exdbsql.schema.base.locks import new_lock
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.disk.contents import Contents
     from exdbsql.engine.mvcc.table import TableStore
 
 _EPOCH_2025_MS: Final = 1_735_689_600_000
+_LATEST_MS: Final = 15 << 36
+"""Later times would leave too little of a node's range."""
+_UNSET_CLOCK_BITS: Final = 32
+"""An unset clock counts as a random time early in 2025, so inserts seldom meet the IDs of an earlier start."""
 _NODE_SHIFT: Final = 52
+_TIME_SHIFT: Final = 12
+_RANDOM_BITS: Final = 60
+_FIRST_WIDE_ID: Final = 1 << 100
+"""It lies above the ranges of all nodes, and below the hashes that serve as ``ctid``."""
 
 
 class RowIds:
-    """A thread-safe row id allocator. ``next(unused)`` allocates one id in one atomic call."""
+    """A thread-safe allocator."""
 
-    __slots__ = ("_prefix", "unused")
+    __slots__ = ("_lock", "_next", "_next_wide")
 
     def __init__(self) -> None:
-        self.unused = count(1)
-        self._prefix = 0
+        self._lock = new_lock()
+        self._next = 1
+        self._next_wide: int | None = None  # None in a standalone database
 
-    def _skip_to(self, first: int) -> None:
-        """No concurrent allocation can reach `first`: either no session is open, or it is far ahead."""
-        if first > next(self.unused):
-            self.unused = count(first)
+    def allocate(self, store: "TableStore", count: int, has_rows: Callable[[range], bool]) -> range:
+        """Return IDs for new rows. `has_rows` tells whether the transaction sees a row with one of some IDs."""
+        if self._next_wide is None:
+            return self._take(count)
+        if store.distributed is not None:
+            with self._lock:
+                end = self._next_wide = self._next_wide + count
+            return range(end - count, end)
+        gap = count
+        while has_rows(ids := self._take(count)):
+            self._take(gap)
+            gap *= 2
+        return ids
+
+    def _take(self, count: int) -> range:
+        with self._lock:
+            end = self._next = self._next + count
+        return range(end - count, end)
 
     def follow(self, stores: "Iterable[TableStore]") -> None:
-        """Continue after the highest id in these tables, following recovery of a standalone database."""
+        """Continue after the highest ID in these tables, before a standalone database has sessions."""
         keys = (
             chain(
                 _last_key(store._contents) if store.is_on_disk else store._rows,
@@ -47,23 +76,14 @@ class RowIds:
         )
         # A row from before its table's primary key was dropped has a tuple as its id.
         highest = max((key for key in chain.from_iterable(keys) if type(key) is int), default=0)
-        self._skip_to(highest + 1)
-
-    def continue_after(self, keys: Iterable[object]) -> None:
-        """During recovery, skip those of the ids that this node has allocated."""
-        own = (key for key in keys if type(key) is int and key >> _NODE_SHIFT == self._prefix)
-        self._skip_to(max(own, default=0) + 1)
+        self._next = max(self._next, highest + 1)
 
     def enter_cluster(self, node_id: int) -> None:
-        """Switch to ids that are unique across nodes and incarnations."""
-        since = max(int(time.time() * 1000) - _EPOCH_2025_MS, 0)
-        self._prefix = node_id + 1
-        self._skip_to((self._prefix << _NODE_SHIFT) + (since << 12))
-
-
-def ships_row_ids(store: "TableStore") -> bool:
-    """Whether a table is DISTRIBUTED and has no primary key."""
-    return store.key_of is None and store.distributed is not None
+        """Switch to the IDs of a cluster node."""
+        start_ms = min(max(int(time.time() * 1000) - _EPOCH_2025_MS, secrets.randbits(_UNSET_CLOCK_BITS)), _LATEST_MS)
+        with self._lock:
+            self._next = (node_id + 1 << _NODE_SHIFT) + (start_ms << _TIME_SHIFT)
+            self._next_wide = _FIRST_WIDE_ID + (start_ms << _RANDOM_BITS) + secrets.randbits(_RANDOM_BITS)
 
 
 def _last_key(contents: "Contents") -> list[object]:

@@ -9,7 +9,7 @@ import re
 import secrets
 import time
 from dataclasses import replace
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -97,7 +97,10 @@ class BackupSchedule(Schedule):
         unnamed = self._folder / f"{self._name}{UNFINISHED}"
         info = write_backup(partial(self._source.step, self), unnamed, self._all_nodes, self._check_stop)
         generation = info.cluster_id or self._generation
-        path = unnamed.replace(self._folder / f"{self._name}-{info.created_at:{_TIME}}-{generation:016x}.backup")
+        made = info.created_at
+        while (path := self._folder / f"{self._name}-{made:{_TIME}}-{generation:016x}.backup").exists():
+            made += timedelta(microseconds=1)  # A clock can repeat a time.
+        unnamed.replace(path)
         sync_folder(self._folder)
         if not info.is_current:
             log.warning("backup %s may lack recent commits, because the node has no quorum", path)

@@ -9,7 +9,7 @@ With waiting locks, a check has three steps:
 
 from collections.abc import Collection, Sequence
 from functools import partial
-from itertools import filterfalse, islice
+from itertools import filterfalse
 from typing import Any
 
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
@@ -23,6 +23,7 @@ from exdbsql.engine.txn.lock_needs import (
     rows_of,
     value_lock,
 )
+from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.row_locker import Need
 from exdbsql.engine.txn.row_locks import catch_up, lock_rows
 from exdbsql.engine.txn.serializable import SerializableTransaction
@@ -44,8 +45,10 @@ def insert_rows(txn: Transaction, store: TableStore, rows: Sequence[Row]) -> Cha
     key_of, is_taken = store.key_of, False
     writes: dict[Key, Row | None] = {}
     keys: Changed = {}
+    if key_of is None:
+        row_ids = iter(txn._database.row_ids.allocate(store, len(rows), partial(_has_rows, txn, store)))
     if len(rows) > 1 and (store.is_on_disk or (store in txn.by_table and txn.by_table[store].is_spilled)):
-        new = islice(txn._database.row_ids.unused, len(rows)) if key_of is None else map(key_of, rows)
+        new = row_ids if key_of is None else map(key_of, rows)
         keys = dict.fromkeys(writes := dict(zip(new, rows, strict=True)))
         is_taken = key_of is not None and (len(keys) < len(rows) or any(txn.get_each(store, keys)))
     else:
@@ -55,7 +58,7 @@ def insert_rows(txn: Transaction, store: TableStore, rows: Sequence[Row]) -> Cha
             if preempted:
                 give_way()
             if key_of is None:
-                key = next(txn._database.row_ids.unused)
+                key = next(row_ids)
             elif txn.get(store, key := key_of(row)) is not None or key in keys:
                 is_taken = True
             writes[key], keys[key] = row, None
@@ -68,6 +71,11 @@ def insert_rows(txn: Transaction, store: TableStore, rows: Sequence[Row]) -> Cha
         else:
             txn.locker.lock_soon([(rows_of(store), keys, REPLACED)], partial(_verify_keys, txn, store, keys))
     return keys
+
+
+def _has_rows(txn: Transaction, store: TableStore, row_ids: range) -> bool:
+    """No result depends on this read, so a SERIALIZABLE transaction does not record it."""
+    return Reads.get_each(txn, store, row_ids).count(None) < len(row_ids)
 
 
 def _await_free_keys(txn: Transaction, store: TableStore, keys: list[Key]) -> None:

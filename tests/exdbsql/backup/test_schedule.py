@@ -2,7 +2,9 @@
 
 import os
 import shutil
+from datetime import datetime
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -36,6 +38,14 @@ def test_retention_deletes_only_old_backups_of_this_node(database, tmp_path):
 def test_the_last_backup_before_a_restart_in_memory_is_kept(database, tmp_path):
     before, after = (run(database, schedule(database, tmp_path, is_durable=False), 3) for _ in range(2))
     assert set(os.listdir(tmp_path)) == {before[-1], *after[1:]}
+
+
+def test_a_repeated_time_replaces_no_backup(database, tmp_path, monkeypatch):
+    monkeypatch.setattr(
+        "exdbsql.backup.source.datetime", SimpleNamespace(now=lambda zone: datetime(2020, 1, 1, tzinfo=zone))
+    )
+    run(database, schedule(database, tmp_path), 2)
+    assert len(os.listdir(tmp_path)) == 2
 
 
 def test_a_failure_is_reported_and_retried(database, tmp_path, caplog):

@@ -1,6 +1,5 @@
 """Nodes whose snapshots store rows by column. A node that has read one must have exactly the rows of the others."""
 
-from itertools import count
 from random import Random
 from unittest.mock import patch
 from zlib import crc32
@@ -35,7 +34,7 @@ class ColumnMachine(EngineMachine):
         return (self._change,)
 
     def _change(self, transaction: Transaction, rng: Random) -> None:
-        self.engine.row_ids.unused = count(rng.getrandbits(60))  # the real ids depend on the clock
+        self.engine.row_ids._next = rng.getrandbits(60)  # the real ids depend on the clock
         for text in statements(rng, transaction.dictionary, LARGE_ROWS):
             (execute_ddl if text.startswith(("CREATE", "ALTER")) else self._run)(transaction, text)
 

@@ -65,9 +65,14 @@ class EngineMachine:
     opening = (*OPENING,)
     ddl: tuple[str, ...] = EXTRA
     ddl_share = 0.04
+    memory_limit: int | None = None
 
     def __init__(self, node_id: int, storage: NodeStorage | None = None) -> None:
-        self.engine = Database(dictionary_of(self.schema), node_id=node_id) if storage is None else storage.engine
+        self.engine = (
+            Database(dictionary_of(self.schema), node_id=node_id, memory_limit=self.memory_limit)
+            if storage is None
+            else storage.engine
+        )
         self.planner = Planner(self.engine)
         self.replication = Replication(self.engine, node_id, max_rows=8, storage=storage)
         self.node_id = node_id
