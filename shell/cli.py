@@ -17,7 +17,7 @@ from typing import Any
 import click
 
 from exdbsql.shell.render.settings import FORMATS
-from exdbsql.shell.subcommands.backup import backup, restore, verify
+from exdbsql.shell.subcommands.backup import backup, restore, salvage, verify
 from exdbsql.shell.subcommands.dump import dump
 from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.importing import import_
@@ -264,6 +264,7 @@ main.add_command(status)
 main.add_command(backup)
 main.add_command(restore)
 main.add_command(verify)
+main.add_command(salvage)
 main.add_command(dump)
 main.add_command(import_)
 

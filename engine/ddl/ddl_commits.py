@@ -297,14 +297,15 @@ def apply_with_ddl(
     for table_id in rekeyed:
         database.certification.claims.note_new_keys(position, table_id)
     triggered = with_new_triggers(database.dictionary, schema_change)
-    install_schema_change(database, schema_change)
-    replaced = (store for store, _ in schema_change.rebuilt_tables.values())
-    rewritten = [store for store in dict.fromkeys((*replaced, *triggered)) if store.kind is REPLICATED]
-    mark: Mapping[Key, Row | None] = {REWRITTEN: None}
-    database.certification.remember(position, origin_node, [(store, mark) for store in rewritten])
-    if prepared is not None and prepared.definitions is not None and prepared.definitions.renumber is not None:
-        prepared.definitions.renumber(schema_change.ids)
-    publish_entry(database, position, origin_node, schema_change, rows, prepared)
+    with halting(database):  # The new tables are incomplete without the entry's rows.
+        install_schema_change(database, schema_change)
+        replaced = (store for store, _ in schema_change.rebuilt_tables.values())
+        rewritten = [store for store in dict.fromkeys((*replaced, *triggered)) if store.kind is REPLICATED]
+        mark: Mapping[Key, Row | None] = {REWRITTEN: None}
+        database.certification.remember(position, origin_node, [(store, mark) for store in rewritten])
+        if prepared is not None and prepared.definitions is not None and prepared.definitions.renumber is not None:
+            prepared.definitions.renumber(schema_change.ids)
+        publish_entry(database, position, origin_node, schema_change, rows, prepared)
     return None
 
 

@@ -6,6 +6,7 @@ Recovery loads the newest checkpoint and replays the log after it. Each later ch
 """
 
 import contextlib
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
@@ -30,11 +31,7 @@ def recover(engine: Database, log: WriteAheadLog, checkpoints: Checkpoints | Non
     """Load the checkpoint and the later records into an empty engine. Return the stored start-up schema."""
     checkpoint_bytes, log_bytes = log.recovery_bytes()
     progress = RecoveryProgress(log.folder, checkpoint_bytes, log_bytes)
-    chunks = progress.follow(LOADING, log.checkpoint(), checkpoint_bytes)
-    (schema,) = unpack(next(chunks, b"\x91\xa0"))
-    open_disk(engine, log)
-    load(engine, chunks)
-    engine.disk.drop_unclaimed()
+    schema = load_checkpoint(engine, log, progress.follow(LOADING, log.checkpoint(), checkpoint_bytes))
     if checkpoints is not None:
         checkpoints.follow()
     Replay(engine).play_all(map(read, progress.follow(REPLAYING, log.records(), log_bytes)))
@@ -42,6 +39,15 @@ def recover(engine: Database, log: WriteAheadLog, checkpoints: Checkpoints | Non
         engine.row_ids.follow(engine.tables.values())
         review_tables(engine)
     progress.finish()
+    return schema
+
+
+def load_checkpoint(engine: Database, log: WriteAheadLog, chunks: Iterator[bytes]) -> str:
+    """Load the chunks of the log's checkpoint into an empty engine. Return the stored start-up schema."""
+    (schema,) = unpack(next(chunks, b"\x91\xa0"))
+    open_disk(engine, log)
+    load(engine, chunks)
+    engine.disk.drop_unclaimed()
     return str(schema)
 
 

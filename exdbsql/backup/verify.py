@@ -11,7 +11,7 @@ from exdbsql.backup.file_format import REPLICATED, open_backup
 from exdbsql.backup.files import as_path, file_errors
 from exdbsql.backup.in_memory import BACKUP, read_settings
 from exdbsql.backup.information import BackupInfo, PathName, Progress
-from exdbsql.backup.trial_recovery import recover_node, recover_standalone
+from exdbsql.backup.trial_recovery import node_id_of, recover_node, recover_standalone
 from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.durability.table_files import close_disk, restore_saved
@@ -144,23 +144,24 @@ def _read_data(reader: LogReader, replay: bool, progress: Progress) -> None:
     of_log = 2 * size if replay else size
     total = of_log + reader.table_bytes
     reader.progress = lambda done: progress(min(done, size), total)
-    head = _check_records(reader)
+    _check_records(reader)
     with closing(Disk(memory_bytes=SMALLEST_CACHE)) as disk:
         restore_saved(disk, reader)  # now, before a running database deletes them
         if replay:
             second = LogReader(reader.folder)
             second.progress = lambda done: progress(min(size + done, of_log), total)
-            _replay(second, head)
+            _replay(second)
         if disk.is_open:
             disk.verify(lambda done: progress(min(of_log + done, total), total))
             progress(total, total)
 
 
-def _check_records(reader: LogReader) -> Any:
-    """Decode all records, and return the first one."""
+def _check_records(reader: LogReader) -> None:
+    """Decode all records."""
     with _decoding(reader.checkpoint_path):
         records = map(unpack_tuples, reader.checkpoint())
-        head, rows, last = next(records, None), 0, None
+        next(records, None)  # the head
+        rows, last = 0, None
         for last in records:
             rows += count_rows(*last[2:]) if last[0] == "rows" else 0
         if last != ("end", rows):
@@ -168,19 +169,17 @@ def _check_records(reader: LogReader) -> Any:
     with _decoding(reader.folder):
         for record in reader.records():
             unpack_tuples(record)
-    return head
 
 
-def _replay(reader: LogReader, head: Any) -> None:
+def _replay(reader: LogReader) -> None:
     with _decoding(reader.folder):
         try:
             if reader.format_version == NODE_FORMAT:
-                named = re.fullmatch(r"node-(\d+)", reader.folder.name)
-                close_disk(recover_node(reader, int(named[1]) if named else head[-1]).engine)
+                close_disk(recover_node(reader, node_id_of(reader)).engine)
             else:
                 close_disk(recover_standalone(reader))
         except Error as error:
             if error.sqlstate == DISK_FULL:  # of the temporary folder
                 raise
             message = f"{reader.folder} cannot be recovered: {error.message}"
-            raise OperationalError(message, sqlstate=DATA_CORRUPTED) from error
+            raise OperationalError(message, sqlstate=DATA_CORRUPTED, hint=error.hint) from error

@@ -10,6 +10,7 @@ then transfers leadership and leaves, so the others need not wait for a timeout.
 
 import asyncio
 import os
+import secrets
 import signal
 import sys
 import threading
@@ -20,7 +21,8 @@ from queue import Empty, SimpleQueue
 from types import FrameType
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.api import open_durable, open_in_memory
+from exdbsql.api import open_durable, open_in_memory, state_folder
+from exdbsql.backup.salvage import back_up
 from exdbsql.backup.schedule import BackupSchedule
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.threads.switch_interval import switch_interval
@@ -33,7 +35,9 @@ from exdbsql.daemon.log_writer import Output
 from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
+from exdbsql.engine.log.unapplied import describe
 from exdbsql.schema.base.collector import short_collections
+from exdbsql.schema.errors import Error
 from exdbsql.server.service import SqlService
 from exdbsql.session.limits.memory_budget import MemoryBudget, row_limit
 
@@ -149,9 +153,27 @@ class NodeProcess:
         self._say(f"{self._name} has stopped")
 
     def _close_database(self) -> None:
+        replication = self.database.replication
+        if replication is not None and replication.storage is None and replication.log.has_failed:
+            self._save_rows()
         self.database.close()
         if self._listening is not None:
             wait([self._listening], 10.0)
+
+    def _save_rows(self) -> None:
+        """An entry that stops this in-memory node may stop all others too, and no copy of the rows would remain."""
+        section, database = self._config.database, self.database
+        folder = state_folder(
+            section.name, None if section.state_dir is None else self._config.resolve(section.state_dir)
+        )
+        path = folder / f"salvaged-node{database.node_id}-{secrets.token_hex(4)}.backup"
+        try:
+            info = back_up(database.engine, database.backups.schema, path)
+            outcome = f"The rows up to log position {info.log_position} are saved in {path}."
+        except Exception as problem:  # noqa: BLE001 - the process must still report the entry
+            outcome = f"The rows could not be saved: {describe(problem)}"
+        if isinstance(self._failure, Error):
+            self._failure.hint = outcome
 
     def _start_http(self) -> None:
         section = self._config.http

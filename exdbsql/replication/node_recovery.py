@@ -4,7 +4,7 @@ The replica replays the replicated state and log. The node-local records are rep
 original order, so rows are readable without the other nodes.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import chain, islice, takewhile
 from pathlib import Path
@@ -20,6 +20,7 @@ from exdbsql.engine.durability.logged_parts import LoggedParts, Parts
 from exdbsql.engine.durability.progress import CHECKING, LOADING, READING, REPLAYING, RecoveryProgress
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import Redo, read
+from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.log.wal import LogReader, WriteAheadLog
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.pieces import read_slices
@@ -69,6 +70,7 @@ class NodeRecovery:
         schema, base, is_alone, has_detached_changes: the head of the checkpoint. The replay updates the last one.
         first_index, last_index: the first saved entry, and the last one that is known to be committed.
         replication: receives the in-doubt commits. It must be set before the replay.
+        before_record: called before each entry and local record, with the numbers of the applied ones and of all.
     """
 
     schema: str
@@ -80,6 +82,7 @@ class NodeRecovery:
         self.progress = RecoveryProgress(log.folder, checkpoint_bytes, self._log_bytes)
         self.is_alone = self.has_detached_changes = False
         self.first_index, self.last_index = 1, 0
+        self.before_record: Callable[[int, int], None] = lambda done, total: None
         self._log = log
         self._engine = engine
         self._temporary_folder = temporary_folder
@@ -178,10 +181,14 @@ class NodeRecovery:
         entries_done, total = min(index, last) - first, last - first + own.total
         while True:
             self.progress.note(REPLAYING, entries_done + own.taken, total)
+            self.before_record(entries_done + own.taken, total)
             if (record := own.take_before(index)) is None:
                 return
-            if (joined := self._parts.join(record)) is not None:
-                self._play(joined)
+            try:
+                if (joined := self._parts.join(record)) is not None:
+                    self._play(joined)
+            except Exception as problem:
+                raise cannot_apply(f"node-local log record {own.taken} after the checkpoint", problem) from problem
             if own.taken == own.total:
                 self._parts.clear()
 

@@ -71,6 +71,7 @@ class NodeStorage:
 
     Attributes:
         engine: the database, with the definitions at the start of the log. The replica and `start` fill it.
+        schema: the start-up schema from which the node was created, as SQL.
         is_starting: recovery is in progress.
         is_alone: the node is detached, so its replicated tables follow no log.
         has_detached_changes: those tables have changes that no attach has resolved.
@@ -130,7 +131,7 @@ class NodeStorage:
                 self._continue_log(saved)
             self.is_alone, self.has_detached_changes = recovery.is_alone, recovery.has_detached_changes
             begins = is_new or (reader is None and not self.has_log and recovery.discard_if_blank())
-            self._schema, self._base = (schema.to_sql(), schema) if begins else (recovery.schema, recovery.base)
+            self.schema, self._base = (schema.to_sql(), schema) if begins else (recovery.schema, recovery.base)
             open_disk(self.engine, self._log, self._base)
             if begins and seed is not None:
                 seed.load_rows(self.engine, OWN)
@@ -171,6 +172,13 @@ class NodeStorage:
 
     # ---- a start: what the disk holds is done again ----
 
+    def replay_whole_log(self, before_record: Callable[[int, int], None]) -> None:
+        """Make a trial recovery apply all saved entries. The saved commit index can lag behind acknowledged commits."""
+        self._recovery.before_record = before_record
+        if self._saved is not None:
+            last = self._recovery.last_index = self._next_index - 1
+            self._saved = self._saved._replace(committed=last, outcomes=None)
+
     def bind(self, replication: Joined) -> None:
         """Set the receiver of in-doubt commits."""
         self._replication = self._recovery.replication = replication
@@ -210,7 +218,7 @@ class NodeStorage:
         self.play_before(1 << 63)
         self._recovery.progress.finish()
         self.engine.exchange.log.staged.clear()
-        mismatch = schema_mismatch(self._schema, self.engine.dictionary, self._given_schema, self._log.folder)
+        mismatch = schema_mismatch(self.schema, self.engine.dictionary, self._given_schema, self._log.folder)
         if mismatch is not None:
             if detached or not (self.has_log or self.is_alone):
                 raise mismatch
@@ -238,7 +246,7 @@ class NodeStorage:
             return
         self._is_schema_unchecked = False
         current, given = self.engine.dictionary, self._given_schema
-        mismatch = schema_mismatch(self._schema, current, given, self._log.folder)
+        mismatch = schema_mismatch(self.schema, current, given, self._log.folder)
         if mismatch is None:
             return
         if current.to_sql() == self._base.to_sql() or {*current.tables, *self._base.tables}.isdisjoint(given.tables):
@@ -522,7 +530,7 @@ class NodeStorage:
     def _head(self, *, is_alone: bool = False) -> bytes:
         is_alone = is_alone or self.is_alone
         base = dictionary_to_wire(self._base)
-        return pack(["node", self._schema, base, is_alone, self.has_detached_changes, self._node_id])
+        return pack(["node", self.schema, base, is_alone, self.has_detached_changes, self._node_id])
 
     # ---- the end ----
 

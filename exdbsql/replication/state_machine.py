@@ -33,6 +33,7 @@ from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builder, Builds
 from exdbsql.engine.compat import index_rules, text_ddl
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.replication.replicated_state import export_replicated
@@ -79,6 +80,7 @@ class ReplicatedStateMachine:
 
     Attributes:
         starting: the storage during recovery, then None.
+        has_failed: whether an entry could not be applied.
         early: the rows that this node sent before committing, or None.
         broker: receives the notifications of committed transactions in log order.
         relay_prefix: begins the tokens of entries whose notifications this process has delivered already.
@@ -99,6 +101,7 @@ class ReplicatedStateMachine:
         storage: NodeStorage | None,
     ) -> None:
         self.starting = storage
+        self.has_failed = False
         self.early: early_data.EarlyData | None = None
         self.named = commit_ids.CommitRegistry()
         self.broker = NotificationBroker()
@@ -134,9 +137,20 @@ class ReplicatedStateMachine:
         self._max_rows, self._max_bytes = max_rows, max_bytes or _MAX_SNAPSHOT_BYTES
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
-        """Apply a committed entry. Return None or the error that aborts it, identically on every node."""
+        """Apply a committed entry. Return None or the error that aborts it, identically on every node.
+
+        Raises:
+            OperationalError: this node cannot apply the entry, and must stop.
+        """
         if self.starting is not None:
             self.starting.play_before(index)
+        try:
+            return self._apply(index, origin, command)
+        except Exception as problem:
+            self.has_failed = True
+            raise cannot_apply(f"log entry {index} from node {origin.node_id}", problem) from problem
+
+    def _apply(self, index: int, origin: Origin, command: bytes) -> object:
         if self._kept:
             self._kept.bring_back(index)
         history = self._engine.certification
@@ -156,7 +170,7 @@ class ReplicatedStateMachine:
                     index, token, self._engine.apply_write_set(index, origin.node_id, write_set, prepared)
                 )
             if command[:1] == OWN_PART:
-                outcome = self.apply(index, origin, command_in(command))
+                outcome = self._apply(index, origin, command_in(command))
                 if outcome is None:
                     self._local_write_tokens.add(origin.node_id, origin.incarnation, command)
                 return outcome
@@ -276,7 +290,7 @@ class ReplicatedStateMachine:
             case [str(kind), bytes(stage_id), int(count)] if kind == JOIN:
                 if (stage := self.stages.take(stage_id, count)) is None:
                     return discarded_conflict()
-                return self.apply(index, origin, b"".join(map(stage.part, range(count))))
+                return self._apply(index, origin, b"".join(map(stage.part, range(count))))
         raise ProtocolError("invalid command for a staged commit")
 
     def _staged_write_set(self, rest: bytes, outlines: list[Any], stage_id: bytes, count: int) -> WriteSet | None:
@@ -305,7 +319,7 @@ class ReplicatedStateMachine:
         return is_plain and not self._engine.placement.is_moving
 
     def _apply_notifying(self, index: int, origin: Origin, command: bytes, sent: Sent) -> object:
-        outcome = self.apply(index, origin, command)
+        outcome = self._apply(index, origin, command)
         if outcome is None and not command.startswith(_TRANSACTION + self.relay_prefix):
             self.broker.deliver(sent)
         return outcome

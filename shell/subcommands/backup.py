@@ -1,4 +1,4 @@
-"""``exdbsql backup``, ``exdbsql restore`` and ``exdbsql verify``."""
+"""``exdbsql backup``, ``exdbsql restore``, ``exdbsql verify`` and ``exdbsql salvage``."""
 
 import secrets
 import signal
@@ -146,6 +146,24 @@ def verify(path: Path, digests: bool, no_replay: bool) -> None:
     for (table, node), digest in result.digests.items():
         name = table if table.isprintable() else repr(table)
         click.echo(f"{name}\t{'replicated' if node is None else f'node {node}'}\t{digest}")
+
+
+@click.command()
+@click.argument("folder", metavar="DIR", type=LocalPath(file_okay=False))
+@click.argument("file", type=LocalPath(dir_okay=False))
+def salvage(folder: Path, file: Path) -> None:
+    """Write a backup of a data directory that does not open to FILE.
+
+    The backup ends before the first log record that cannot be applied. DIR is not changed.
+    """
+    from exdbsql.backup.salvage import salvage
+
+    info, failure, omitted = run_with_progress("salvage", lambda progress: salvage(folder, file, progress))
+    if failure is not None:
+        warn(failure)
+        warn(f"the backup lacks that log record and {omitted - 1:,} after it")
+    position = f", up to log position {info.log_position}" if info.log_position else ""
+    click.echo(f"wrote {file}: {_describe(info)}{position}")
 
 
 def run_with_progress(label: str, work: "Callable[[Progress], T]", unit: str = " rows") -> T:

@@ -1,0 +1,116 @@
+"""Saves the data of a database whose log has a record that cannot be applied.
+
+A failed record may leave a part of its changes behind. One trial recovery therefore finds the record, and a second one
+stops before it. Neither changes the directory.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from exdbsql.backup.files import as_path, file_errors
+from exdbsql.backup.information import BackupInfo, PathName, Progress
+from exdbsql.backup.source import BackupSource
+from exdbsql.backup.trial_recovery import SMALL, node_id_of, replay_node
+from exdbsql.backup.writer import write_backup
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.durability.storage import load_checkpoint
+from exdbsql.engine.durability.table_files import close_disk
+from exdbsql.engine.log.redo import read
+from exdbsql.engine.log.wal import NODE_FORMAT, LogReader
+from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.sqlstate import DISK_FULL, IO_ERROR, UNDEFINED_FILE
+
+
+class Salvaged(NamedTuple):
+    """The backup, the reason why the replay ended early or None, and the number of log records that it lacks."""
+
+    backup: BackupInfo
+    failure: str | None
+    omitted: int
+
+
+class _Stopped(BaseException):
+    """Ends a replay between two records. An `Exception` would count as the failure of a record."""
+
+
+class _Cursor:
+    """Follows a replay, and stops it once `limit` records are applied. `done` is None before the first record."""
+
+    def __init__(self, limit: int | None = None) -> None:
+        self._limit = limit
+        self.done: int | None = None
+        self.total = 0
+
+    def before_record(self, done: int, total: int) -> None:
+        self.done, self.total = done, total
+        if done == self._limit:
+            raise _Stopped
+
+
+def salvage(path: PathName, file: PathName, progress: Progress | None = None) -> Salvaged:
+    """Write a backup of a data directory or a node's state directory, up to the first record that fails.
+
+    Raises:
+        OperationalError: there is no database (58P01), or a file is damaged (XX001) or unreadable (58030).
+    """
+    with file_errors(path := as_path(path)):
+        folder, cursor, failure = _data_directory(path), _Cursor(), None
+        while True:
+            with _opened(folder, cursor) as (engine, schema, error):
+                if error is None:
+                    engine.name = path.resolve().name
+                    omitted = 0 if failure is None or cursor.done is None else cursor.total - cursor.done
+                    return Salvaged(back_up(engine, schema, file, progress), failure, omitted)
+            # A full or failing disk says nothing about the record.
+            if failure is not None or cursor.done is None or error.sqlstate in (DISK_FULL, IO_ERROR):
+                raise error
+            cursor, failure = _Cursor(cursor.done), error.message
+
+
+def back_up(engine: Engine, schema: Dictionary | str, file: PathName, progress: Progress | None = None) -> BackupInfo:
+    """Write a backup of an engine without asking its cluster."""
+    source = BackupSource(engine, None)
+    source.schema = schema
+    return write_backup(partial(source.step, None), file, False, progress)
+
+
+def _data_directory(path: Path) -> Path:
+    found = [one for one in (path, *sorted(path.glob("node-*"))) if any(one.glob("*.checkpoint"))]
+    if len(found) != 1:
+        raise OperationalError(
+            f"directory {path} contains {'several databases' if found else 'no database'}",
+            sqlstate=UNDEFINED_FILE,
+            hint=f"Choose one of {', '.join(map(str, found))}." if found else None,
+        )
+    return found[0]
+
+
+@contextmanager
+def _opened(folder: Path, cursor: _Cursor) -> Iterator[tuple[Engine, str, OperationalError | None]]:
+    """Recover a directory. Yield the engine, its start-up schema and the error that has ended the replay."""
+    reader, storage, schema, error = LogReader(folder), None, "", None
+    if reader.format_version == NODE_FORMAT:
+        storage = NodeStorage(folder, node_id_of(reader), Dictionary(), reader=reader, settings=SMALL)
+    engine = Engine(Dictionary(), settings=SMALL) if storage is None else storage.engine
+    try:
+        try:
+            with suppress(_Stopped):
+                if storage is None:
+                    schema = load_checkpoint(engine, reader, reader.checkpoint())
+                    total = sum(1 for _ in reader.records())
+                    Replay(engine).play_all(map(read, reader.records()), partial(cursor.before_record, total=total))
+                else:
+                    schema = storage.schema
+                    storage.replay_whole_log(cursor.before_record)
+                    replay_node(storage, node_id_of(reader))
+        except OperationalError as problem:
+            error = problem
+        yield engine, schema, error
+    finally:
+        close_disk(engine)

@@ -1,0 +1,64 @@
+"""A standalone database with a log record that cannot be applied. tests/e2e/test_unapplied_entry.py has clusters."""
+
+import pytest
+
+import exdbsql
+from exdbsql.backup.salvage import salvage
+from exdbsql.engine.mvcc.table import TableStore
+
+
+def fail(*arguments):
+    raise ZeroDivisionError("a defect")
+
+
+def files(folder):
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+@pytest.fixture
+def folder(tmp_path):
+    with exdbsql.connect(tmp_path / "db") as con:
+        con.autocommit = True
+        con.execute("CREATE TABLE t (id int PRIMARY KEY)")
+        for values in "1", "2", "generate_series(10, 30)", "3":
+            con.execute(f"INSERT INTO t SELECT {values}")
+    return tmp_path / "db"
+
+
+def restored(backup):
+    exdbsql.restore(backup, backup.with_suffix(".copy"))
+    with exdbsql.connect(backup.with_suffix(".copy")) as con:
+        return [key for (key,) in con.execute("SELECT id FROM t ORDER BY id")]
+
+
+def test_the_backup_ends_before_the_failing_record(folder, tmp_path, monkeypatch):
+    monkeypatch.setattr(TableStore, "apply_many", fail)
+    with pytest.raises(exdbsql.OperationalError, match=r"(?s)log records 2 to 5 .* a defect.*exdbsql salvage"):
+        exdbsql.connect(folder)
+    before = files(folder)
+    _, failure, omitted = salvage(folder, tmp_path / "saved")
+    assert (failure, omitted) == ("cannot apply log record 4 after the checkpoint: ZeroDivisionError: a defect", 2)
+    assert restored(tmp_path / "saved") == [1, 2]
+    assert files(folder) == before
+
+
+def test_a_sound_directory_is_saved_whole(folder, tmp_path):
+    assert salvage(folder, tmp_path / "saved")[1:] == (None, 0)
+    assert restored(tmp_path / "saved") == [1, 2, 3, *range(10, 31)]
+
+
+def test_a_directory_without_a_database(tmp_path):
+    with pytest.raises(exdbsql.OperationalError, match="contains no database"):
+        salvage(tmp_path, tmp_path / "saved")
+
+
+def test_a_half_applied_commit_stops_the_database(folder, monkeypatch):
+    with exdbsql.connect(folder) as con, monkeypatch.context() as patch:
+        con.autocommit = True
+        patch.setattr(TableStore, "apply_many", fail)
+        patch.setattr(TableStore, "apply_again", fail)
+        for text in "INSERT INTO t SELECT generate_series(100, 119)", "INSERT INTO t VALUES (4)":
+            with pytest.raises(exdbsql.OperationalError, match=r"the database has stopped.*a defect"):
+                con.execute(text)
+    with exdbsql.connect(folder) as con:
+        assert con.execute("SELECT count(*) FROM t").fetchall() == [(44,)]
