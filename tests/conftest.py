@@ -61,7 +61,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(call: pytest.CallInfo):
     """Without rocksdict, a test whose request for a table on disk is refused counts as skipped."""
-    if not HAS_ROCKSDB and call.excinfo and "storage = disk needs the package rocksdict" in str(call.excinfo.value):
+    if not HAS_ROCKSDB and call.excinfo and "needs the package rocksdict" in str(call.excinfo.value):
         call.excinfo = pytest.CallInfo.from_call(lambda: pytest.skip("it needs rocksdict"), call.when).excinfo
     return (yield)
 

@@ -32,6 +32,8 @@ LIBRARIES = Path(sys.prefix, "released")
 @functools.cache
 def source(commit=COMMIT):
     """The folder with the released source. Outside CI, the test is skipped if the history lacks the commit."""
+    if commit == LEVEL_3_COMMIT:
+        pytest.importorskip("rocksdict")
     command = ["git", "-C", str(ROOT), "archive", commit, "exdbsql", "engine", "cluster", "schema", "shell"]
     try:
         archive = subprocess.run(command, capture_output=True, check=True).stdout

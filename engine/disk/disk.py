@@ -91,7 +91,7 @@ class Disk:
         try:
             folder = self.folder or Path(tempfile.mkdtemp(prefix="exdbsql-"))
             shutil.rmtree(folder, ignore_errors=True)
-            folder.mkdir(0o700)
+            folder.mkdir(0o700, exist_ok=True)  # Windows keeps the files that an earlier opening still has open.
             # RocksDB locks and cleans its path until the last cursor is freed, so each opening has a new one.
             self._files, self._process = Path(tempfile.mkdtemp(prefix="", dir=folder.absolute())), os.getpid()
             self._remove = weakref.finalize(self, _remove, self._files, self._process)
