@@ -1,0 +1,66 @@
+"""The accepted differences from PostgreSQL. Keep each predicate narrow, and delete it with its cause."""
+
+import re
+from dataclasses import dataclass
+
+from .sessions import Outcome
+
+KNOWN = []
+ROW_ERRORS = ("21000", "22", "23", "44000", "P0001")
+
+
+@dataclass
+class Difference:
+    statement: str
+    expected: Outcome
+    actual: Outcome
+    steps: list[str]
+    earlier: Outcome | None
+    """The first outcome of the same query in the same old snapshot."""
+
+
+def known(predicate):
+    KNOWN.append(predicate)
+    return predicate
+
+
+def explain(difference):
+    """The name of the known difference, or None."""
+    return next((predicate.__name__ for predicate in KNOWN if predicate(difference)), None)
+
+
+@known
+def first_of_several_violations(d):
+    """Rows take each step of a change together and in another order, so another violation can be found first."""
+    return all(
+        outcome.sqlstate.startswith(ROW_ERRORS) or "violates row-level security" in outcome.message
+        for outcome in (d.expected, d.actual)
+    )
+
+
+@known
+def old_snapshot_after_ddl(d):
+    """An old snapshot keeps its result or gets 40001 (docs/schema-changes.md). PostgreSQL's DDL ignores snapshots."""
+    since = "\n".join(d.steps).rpartition("\\snapshot")[2]
+    has_ddl = re.search(r"\b(ALTER|DROP|TRUNCATE|REFRESH|CREATE)\b", since)
+    return d.earlier and has_ddl and (d.actual == d.earlier or d.actual.sqlstate == "40001")
+
+
+@known
+def definition_parsed_under_new_type(d):
+    """Defaults, checks and index predicates are stored as text, so their literals take a column's new type."""
+    retyped = re.search(r"ALTER TABLE .* TYPE ", d.statement)
+    return retyped and (d.expected.sqlstate == "42883" or (d.actual.sqlstate == "22P02" != d.expected.sqlstate))
+
+
+@known
+def ddl_beside_deferred_checks(d):
+    """Deferred constraints are not triggers, so they do not prevent DDL on their table (docs/definitions.md)."""
+    return d.expected.sqlstate == "55006" and "pending trigger events" in d.expected.message
+
+
+@known
+def first_of_several_mistakes(d):
+    """A statement that DDL has broken twice reports the other mistake, because SET is bound before WHERE."""
+    states = {d.expected.sqlstate, d.actual.sqlstate}
+    return len(states) == 2 and states <= {"42703", "42883", "42804", "22P02", "22007", "22008", "428C9"}

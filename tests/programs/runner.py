@@ -1,0 +1,211 @@
+r"""Runs each step on PostgreSQL and on exdbsql, and compares the outcomes.
+
+A step is one line. It is a statement for the current session, or one of these commands:
+
+    \session N      continue in session N, which is on node N of a cluster
+    \snapshot N     begin a REPEATABLE READ transaction on a further connection to node N
+    \old QUERY      run a query in that transaction
+    \move T PLACE   set the `storage` of a table, which PostgreSQL lacks
+    \restart N...   stop these nodes and start them again; all sessions end
+    \kill N...      the same with SIGKILL
+    \dump TOOL      continue on a restored dump of `exdbsql` or `pg_dump`; all sessions end
+
+Any subsequence of a program is a program. A command is skipped if it would wait for the open transaction.
+"""
+
+import re
+from collections import Counter
+
+import psycopg
+
+from exdbsql.daemon.local_cluster import NodeError
+
+from .generator import Generator
+from .known import Difference, explain
+from .sessions import Failure, Session
+
+STORED = """SELECT oid::regclass::text FROM pg_class
+WHERE oid >= 16384 AND relkind = ANY (%s::"char"[]) AND relpersistence <> 't' AND relispopulated ORDER BY oid"""
+
+
+class Diverged(Exception):
+    """A known difference has left the two databases in different states, so the program ends."""
+
+
+class Runner:
+    """Runs one program. `steps` has the steps that have begun."""
+
+    def __init__(self, postgresql, target, counts):
+        self._postgresql, self._target, self._counts = postgresql, target, counts
+        self.steps = []
+        self._sessions = {}
+        self._current = 0
+        self._checked, self._named = {}, set()
+        self._old_outcomes = {}
+
+    def run(self, steps):
+        """Return the first Failure, or None."""
+        try:
+            try:
+                self._postgresql.empty()
+                self._target.empty()
+                for step in steps:
+                    self._step(step)
+                self._disconnect()
+                self._compare_tables()
+            except Diverged:
+                self._counts["programs that a known difference ended"] += 1
+            except (psycopg.OperationalError, NodeError) as error:
+                raise Failure("a node is unavailable", str(error)) from error
+            finally:
+                self._disconnect()
+                self._target.nodes.check()  # The log explains a failure best.
+        except Failure as failure:
+            if not failure.kind.startswith("difference"):
+                self._target.close()
+            return failure
+        return None
+
+    def reference(self):
+        return self._session("main", self._current, self._postgresql)
+
+    def _session(self, purpose, number, server):
+        key = purpose, number, server
+        if key not in self._sessions:
+            self._sessions[key] = Session(server.url(number))
+            if server is self._target:
+                self._sessions[key].require("SET read_consistency = linearizable")
+        return self._sessions[key]
+
+    def _pair(self, purpose, number):
+        return [self._session(purpose, number, server) for server in (self._postgresql, self._target)]
+
+    def _disconnect(self, purpose=None):
+        for key in [key for key in self._sessions if purpose in (None, key[0])]:
+            self._sessions.pop(key).close()
+
+    def _step(self, step):
+        self.steps.append(step)
+        if not step.startswith("\\"):
+            self._statement(step)
+            return
+        command, _, argument = step[1:].partition(" ")
+        if self.reference().is_idle or command in ("restart", "kill"):
+            self._counts[f"\\{command}"] += 1
+            getattr(self, f"_do_{command}")(argument)
+
+    def _statement(self, step):
+        pair = reference, tested = self._pair("main", self._current)
+        expected, actual = reference.run(step), tested.run(step)
+        self._counts["statements"] += 1
+        self._counts["succeeded"] += not actual.sqlstate
+        if not self._agree(step, expected, actual) and not (expected.sqlstate and actual.sqlstate):
+            if reference.is_idle:
+                raise Diverged
+            for session in pair:
+                session.run("SELECT 1 / 0")  # Both transactions must now undo the statement.
+        self._named.update(re.findall(r"[\w.]+", step))
+        if reference.is_idle and not step.startswith(("SELECT", "SET", "RESET")):
+            self._compare_tables(everything=False)
+
+    def _agree(self, statement, expected, actual, place="", earlier=None):
+        """Whether the outcomes are equal. Raises Failure unless their difference is known."""
+        detail = statement + place
+        if actual.sqlstate.startswith("XX"):
+            raise Failure("internal error", f"{detail}\n{actual.message}")
+        if expected == actual:
+            return True
+        if known := explain(Difference(statement, expected, actual, self.steps, earlier)):
+            self._counts[f"known difference: {known}"] += 1
+            return False
+        kind = (
+            f"difference in {statement.split()[0]}: {actual.sqlstate or 'result'} for {expected.sqlstate or 'result'}"
+        )
+        raise Failure(kind, f"{detail}\nPostgreSQL: {expected.beside(actual)}\nexdbsql:    {actual.beside(expected)}")
+
+    def _stored(self, kinds):
+        connection = self._session("check", 0, self._postgresql).connection
+        return [name for (name,) in connection.execute(STORED, [list(kinds)], prepare=True)]
+
+    def _compare_tables(self, everything=True):
+        """Compare on each node all tables, or those that the transaction has named or has changed in PostgreSQL."""
+        for table in self._stored("rm"):
+            query = f"TABLE {table}"
+            expected = self._session("check", 0, self._postgresql).run(query)
+            if everything or table in self._named or expected != self._checked.get(table):
+                self._checked[table] = expected
+                for node in range(self._target.size):
+                    actual = self._session("check", node, self._target).run(query)
+                    if not self._agree(query, expected, actual, f" on node {node}"):
+                        raise Diverged
+        self._named.clear()
+
+    def _do_session(self, number):
+        self._current = int(number)
+
+    def _do_snapshot(self, number):
+        self._disconnect("old")
+        self._old_outcomes = {}
+        for session in self._pair("old", int(number)):
+            session.require("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT count(*) FROM pg_namespace; SAVEPOINT old")
+
+    def _do_old(self, query):
+        if pair := [session for key, session in self._sessions.items() if key[0] == "old"]:
+            expected, actual = (session.run(query) for session in pair)
+            for session in pair:
+                session.require("ROLLBACK TO old")  # This releases the table locks, for which DDL would wait.
+            self._agree(f"\\old {query}", expected, actual, earlier=self._old_outcomes.setdefault(query, expected))
+
+    def _do_move(self, argument):
+        table, place = argument.split()
+        if table in self._stored("r"):
+            self._session("check", 0, self._target).require(f"ALTER TABLE {table} SET (storage = {place})")
+
+    def _do_restart(self, numbers, kill=False):
+        self._target.restart(map(int, numbers.split()), kill=kill)
+        self._resume()
+
+    def _do_kill(self, numbers):
+        self._do_restart(numbers, kill=True)
+
+    def _do_dump(self, tool):
+        self._disconnect()
+        for view in self._stored("m"):  # A restore refreshes them.
+            self._statement(f"REFRESH MATERIALIZED VIEW {view}")
+        self._disconnect()
+        self._target.dump_and_restore(tool)
+        self._resume()
+
+    def _resume(self):
+        """Compare all tables in new sessions. A sequence may have skipped values, which PostgreSQL then skips too."""
+        self._disconnect()
+        self._compare_tables()
+        pair = self._pair("check", 0)
+        for sequence in self._stored("S"):
+            expected, actual = (int(session.require(f"SELECT nextval('{sequence}')")[0][0]) for session in pair)
+            if actual < expected:
+                raise Failure("a sequence went back", f"{sequence}: {actual} instead of {expected}")
+            pair[0].require(f"SELECT setval('{sequence}', {actual})")
+
+
+class Comparison:
+    """Runs programs on a target. `generate` and `replay` return the steps that ran, and the Failure or None."""
+
+    def __init__(self, postgresql, target):
+        self._postgresql, self._target = postgresql, target
+        self.counts = Counter()
+
+    def generate(self, seed, length):
+        generator, runner = Generator(seed), Runner(self._postgresql, self._target, self.counts)
+        if generator.is_disrupted:
+            self._target.close()  # A restart would otherwise replay the earlier programs.
+        return runner.steps, runner.run(generator.steps(length, runner.reference))
+
+    def close(self):
+        self._target.close()
+
+    def replay(self, steps):
+        runner = Runner(self._postgresql, self._target, Counter())
+        if any(step.startswith(("\\restart", "\\kill")) for step in steps):
+            self._target.close()
+        return runner.steps, runner.run(steps)

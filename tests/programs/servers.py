@@ -1,0 +1,158 @@
+"""The servers that run programs: PostgreSQL, one exdbsql node, or three."""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import uuid
+from contextlib import closing
+from pathlib import Path
+
+import released
+from psycopg.conninfo import make_conninfo
+
+import forked
+from exdbsql.daemon.local_cluster import LocalCluster
+
+from .sessions import Failure, Session
+
+POSTGRESQL = os.environ.get("EXDBSQL_POSTGRESQL")
+ROLES = ("program_ann", "program_bob")
+PLACES = {"node": ["auto"], "disk": ["disk"], "cluster": ["memory", "disk", "auto"]}
+"""The `storage` key of each node of a target. Under `auto`, the smallest budget moves large tables."""
+LOGGED_ERROR = re.compile(r"^.*(\bERROR\b|\bCRITICAL\b|Traceback)", re.MULTILINE)
+
+
+def temporary_folder():
+    """Programs kill processes and not the machine, so syncs to a real disk would only take time."""
+    return Path(tempfile.mkdtemp(prefix="exdbsql-programs-", dir="/dev/shm" if os.path.isdir("/dev/shm") else None))
+
+
+class PostgreSQL:
+    """A database of its own. Concurrent runs share the roles, and the last run drops them."""
+
+    def __init__(self):
+        self._database = f"programs_{uuid.uuid4().hex[:12]}"
+        self._admin = Session(POSTGRESQL)
+        self._admin.require("SELECT pg_advisory_lock_shared(hashtext('programs'))")
+        for role in ROLES:
+            self._admin.run(f"CREATE ROLE {role}")
+
+    def url(self, number):
+        return make_conninfo(POSTGRESQL, dbname=self._database)
+
+    def empty(self):
+        self._admin.require(f"DROP DATABASE IF EXISTS {self._database} WITH (FORCE)")
+        self._admin.require(f"CREATE DATABASE {self._database}")
+        self._admin.require(f"ALTER DATABASE {self._database} SET jit = off")
+
+    def close(self):
+        self._admin.require(f"DROP DATABASE IF EXISTS {self._database} WITH (FORCE)")
+        if self._admin.require("SELECT 1 WHERE pg_try_advisory_lock(hashtext('programs'))"):
+            self._admin.run(f"DROP ROLE {', '.join(ROLES)}")
+        self._admin.close()
+
+
+class Nodes(LocalCluster):
+    """Durable node processes that run the code of `commit`, or else that of the working tree."""
+
+    commit = None
+
+    @classmethod
+    def configure(cls, places, commit=None):
+        nodes = cls.create(temporary_folder(), len(places))
+        nodes.use(commit)
+        for node, place in enumerate(places):
+            path = nodes.folder / f"node{node}.toml"
+            keys = f'memory = "2GB"\nstorage = "{place}"\ntable_budget = "1MB"'
+            text = re.sub(r"(?m)^memory = .*", keys, path.read_text())
+            path.write_text(text if len(places) > 1 else text.partition("[cluster]")[0])
+        return nodes
+
+    def use(self, commit):
+        self.commit, self.popen = commit, subprocess.Popen if commit else forked.Popen
+
+    def cli(self, *arguments):
+        program = [str(Path(sys.executable).with_name("exdbsql"))]
+        return [*(released.python(released.CLI, self.commit) if self.commit else program), *map(str, arguments)]
+
+    def command(self, node):
+        return self.cli("serve", *([] if self.commit else ["--until-eof"]), "-c", self.folder / f"node{node}.toml")
+
+    def is_ready(self, node):
+        return super().is_ready(node) if len(self.nodes) > 1 else self.connect(node).close() is None
+
+    def check(self):
+        """Fail if a node has logged an error or has stopped."""
+        for node in self.processes:
+            log = (self.folder / f"node{node}.log").read_text(errors="replace")
+            if error := LOGGED_ERROR.search(log):
+                raise Failure("a node logged an error", f"node {node}: {log[error.start() :][:8000]}")
+            if not self.is_running(node):
+                raise Failure("a node stopped", f"node {node}: {self.log(node)}")
+
+    def close(self):
+        for node in list(self.processes):
+            self.kill(node)
+        self.__exit__()
+        shutil.rmtree(self.folder)
+
+
+class Target:
+    """The exdbsql under test. Its nodes serve one program after another, and start anew after `close`."""
+
+    def __init__(self, name, commit=None):
+        self.name, self.size, self._commit = name, len(PLACES[name]), commit
+        self.nodes = None
+
+    def url(self, number):
+        return f"postgresql://exdb@{self._addresses[number % self.size]}/program"
+
+    def empty(self):
+        setup = ["DROP DATABASE program WITH (FORCE)"]
+        if self.nodes is None:
+            self.nodes = Nodes.configure(PLACES[self.name], self._commit)
+            self.nodes.__enter__()
+            self._addresses = [self.nodes.address(node) for node in range(self.size)]
+            setup = [f"CREATE ROLE {role}" for role in ROLES]
+        with closing(Session(self.nodes.url(0))) as admin:
+            for statement in ["SET synchronous_commit = 'all'", *setup, "CREATE DATABASE program"]:
+                admin.require(statement)
+
+    def restart(self, numbers, *, kill):
+        nodes = sorted({number % self.size for number in numbers})
+        for node in nodes:
+            if kill:
+                self.nodes.kill(node)
+            elif code := self.nodes.terminate(node):
+                raise Failure(f"a node exited with code {code}", self.nodes.log(node))
+        for node in nodes:
+            self.nodes.start(node)
+        for node in range(self.size):
+            self.nodes.wait_ready(node)
+
+    def dump_and_restore(self, tool):
+        """Replace the database by its dump."""
+        script = str(self.nodes.folder / "dump.sql")
+        if tool == "pg_dump":
+            dump, restore = ["pg_dump", self.url(1)], ["psql", "-Xq", "-v", "ON_ERROR_STOP=1", self.url(0)]
+        else:
+            url = f"exdb://{self._addresses[-1]}/program"
+            dump, restore = self.nodes.cli("dump", url), self.nodes.cli("shell", url)
+        _run_tool("the dump failed", [*dump, "-f", script], self._commit)
+        self.empty()
+        _run_tool("the restore failed", [*restore, "-f", script], self._commit)
+
+    def close(self):
+        if self.nodes is not None:
+            self.nodes.close()
+            self.nodes = None
+
+
+def _run_tool(kind, command, commit):
+    # A forked interpreter has already imported the working tree.
+    done = subprocess.run(command, capture_output=True, text=True, check=False) if commit else forked.run(command)
+    if done.returncode:
+        raise Failure(kind, done.stderr[-2000:])
