@@ -14,6 +14,7 @@ from exdbsql.engine.query.binder.queries.group_by import GroupKeys
 from exdbsql.engine.query.binder.queries.with_clause import CommonTables
 from exdbsql.engine.query.binder.scalars import casts, rows, structures, whole_rows
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder, Methods, binding_methods
+from exdbsql.engine.query.binder.scalars.structures import element_type
 from exdbsql.engine.query.binder.system import catalog_functions, object_identifiers, system_columns, system_relations
 from exdbsql.engine.query.functions import output_forms, relative_dates, signatures
 from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
@@ -60,6 +61,11 @@ def _bound(context: StatementContext) -> dict[syntax.Node, Expr]:
 def _has_type(binder: ExpressionBinder, node: syntax.Node, wanted: SqlType) -> bool:
     bound = bound_operand(binder, node)
     return bound is not None and bound.type is not None and bound.type.name == wanted.name
+
+
+@LEVEL_1.replaces(element_type)
+def _element_without_modifiers(_: AnyFunction, common: SqlType, types: Any) -> SqlType:
+    return common.unconstrained
 
 
 @LEVEL_1.replaces(binding_methods)

@@ -182,7 +182,11 @@ class CommonTables:
         union = self._checked_union(cte.name, query)
         queries = self.define(union.with_, outer, parent).nested()
         base = settle(self.context, queries.bind(union.left, parent))
-        columns = self._columns(cte, [replace(c, origin=None) for c in output_columns(base)], nullable=True)
+        # The step may append elements that do not fit the modifiers of the first ones.
+        first = [
+            replace(c, type=c.type.unconstrained) if c.type and c.type.is_array else c for c in output_columns(base)
+        ]
+        columns = self._columns(cte, [replace(c, origin=None) for c in first], nullable=True)
         table_rel = self.context.new_rel()
         queries.ctes[cte.name] = CommonTable(number, columns, table_rel, definition=base)
         step = self._matching(union, cte.name, columns, queries.bind(union.right, parent))
