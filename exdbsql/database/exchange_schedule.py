@@ -160,7 +160,7 @@ class ExchangeSchedule(NodeSchedule):
             try:
                 return self._call(session, tables, nodes)
             except ConflictError as error:
-                if not error.retryable or self.stopped.wait(random.uniform(0, 2 * pause_s)):
+                if not error.retryable or self.stopped.wait(random.SystemRandom().uniform(0, 2 * pause_s)):
                     raise
         return self._call(session, tables, nodes)
 

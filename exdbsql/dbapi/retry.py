@@ -67,7 +67,7 @@ class Transactional(Protocol):
 def pauses(count: int, first_s: float, longest_s: float) -> Iterator[float]:
     """Seconds to wait before each of `count` further tries."""
     for number in range(count):
-        yield random.uniform(0.5, 1.0) * min(first_s * 2 ** min(number, 30), longest_s)
+        yield random.SystemRandom().uniform(0.5, 1.0) * min(first_s * 2 ** min(number, 30), longest_s)
 
 
 def check_arguments(

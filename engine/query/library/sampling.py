@@ -1,7 +1,7 @@
 """Chooses the rows of TABLESAMPLE. The choice depends only on the seed and the key, so it is the same on every node."""
 
 from hashlib import blake2b
-from random import random
+from random import SystemRandom
 from typing import Any
 
 from exdbsql.schema.errors import DataError
@@ -19,7 +19,7 @@ def sample_fraction(percentage: float | None) -> float:
 
 def sample_seed(*repeatable: float | None) -> float:
     """The argument of REPEATABLE, or a random seed without one. Raises 2202G for NULL."""
-    seed = repeatable[0] if repeatable else random()
+    seed = repeatable[0] if repeatable else SystemRandom().random()
     if seed is None:
         raise DataError("TABLESAMPLE REPEATABLE parameter cannot be null", sqlstate="2202G")
     return seed + 0.0  # Both zeros are one seed.

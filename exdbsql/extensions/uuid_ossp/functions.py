@@ -23,8 +23,13 @@ _CONSTANTS: Final = {
 MODULE: Final = Module(
     [
         *(Function(name, (), UUID, "value", names=(("value", v),), is_quick=True) for name, v in _CONSTANTS.items()),
-        repeatable("uuid_generate_v1", (), UUID, uuid.uuid1),
-        repeatable("uuid_generate_v1mc", (), UUID, lambda: uuid.uuid1(secrets.randbits(48) | _LOCAL_MULTICAST)),
+        repeatable("uuid_generate_v1", (), UUID, lambda: uuid.uuid1(clock_seq=secrets.randbits(14))),
+        repeatable(
+            "uuid_generate_v1mc",
+            (),
+            UUID,
+            lambda: uuid.uuid1(secrets.randbits(48) | _LOCAL_MULTICAST, secrets.randbits(14)),
+        ),
         Function.by("uuid_generate_v3", (UUID, TEXT), UUID, lambda space, name: uuid.uuid3(space, name)),
         replace(RANDOM_UUID, name="uuid_generate_v4"),
         Function.by("uuid_generate_v5", (UUID, TEXT), UUID, lambda space, name: uuid.uuid5(space, name)),

@@ -250,7 +250,7 @@ class SessionLocks(StatementLocks):
         if conflict is self._refusal or attempt >= ATTEMPTS or self._running.has_ended:
             return False
         if attempt > TABLE_LOSSES:  # priority does not help against a pending commit
-            fibers.sleep(random.uniform(0, min(0.0001 * 2**attempt, 0.02)))
+            fibers.sleep(random.SystemRandom().uniform(0, min(0.0001 * 2**attempt, 0.02)))
         return True
 
     def mark(self) -> Mark:
