@@ -15,6 +15,7 @@ from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.definitions.code_privileges import index_requirements
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
+from exdbsql.engine.query.ir.setting_dependence import setting_changes
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
 from exdbsql.engine.query.ir.volatility import evaluated_parts, require_isolated, uses_large_objects
 from exdbsql.engine.query.rules import is_enabled, optimise
@@ -48,6 +49,7 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, statistics
         bound = replace(bound, reads_statement_start=True)
     if context.is_isolated:
         require_isolated(evaluated_parts(bound))
+    bound.setting_changes = setting_changes(bound, context.dictionary)
     return _noting_large_objects(bound)
 
 

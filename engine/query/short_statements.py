@@ -141,6 +141,8 @@ def is_restartable(bound: BoundStatement) -> bool:
         return False
     calls = LINEAR_CALLS
     for part in walk(bound.query):
+        if isinstance(part, Call) and part.name == "random":  # A second start would skip values after setseed.
+            return False
         if isinstance(part, Plan):
             if not isinstance(part, _RESTARTABLE_PLANS) or (isinstance(part, Limit) and part.locks):
                 return False

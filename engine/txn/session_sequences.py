@@ -4,7 +4,9 @@ Names use regclass syntax: ``seq``, ``"Seq"``, ``public.seq``.
 """
 
 from collections.abc import Callable, Iterator
+from copy import copy
 from itertools import islice
+from random import Random
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 from uuid import UUID
 
@@ -23,6 +25,7 @@ from exdbsql.schema.sqlstate import (
     UNDEFINED_TABLE,
     WRONG_OBJECT_TYPE,
 )
+from exdbsql.schema.values.date_style import DateStyle
 from exdbsql.schema.values.uuids import random_uuid
 
 if TYPE_CHECKING:
@@ -48,6 +51,13 @@ class SessionSettings(Protocol):
     @property
     def is_restricted(self) -> bool:
         """Whether a security-restricted operation is running."""
+
+    @property
+    def state(self) -> object:
+        """A value that equals an earlier one only if the settings and the current role are the same."""
+
+    def date_style(self) -> DateStyle:
+        """The time zone and the formats."""
 
     def get(self, name: str) -> str:
         """The value; ProgrammingError 42704 for an unknown name."""
@@ -93,6 +103,9 @@ class SessionValues:
         locker: the session's row locks, if any.
         host: runs the session's routines. It is None without a session.
         former: by sequence, earlier values that a re-executed statement has yet to reuse.
+        generator: that of ``random()``, once it is needed.
+        is_seeded: whether ``setseed`` has been called.
+        setting_state: `SessionSettings.state` after the last change.
         settings: the session's settings, if any. A re-executed statement sees the original ones.
         statement: by sequence, the current statement's values if it may be re-executed; otherwise None.
         work_memory: the bytes that a statement may take, or None.
@@ -103,14 +116,17 @@ class SessionValues:
         "constants",
         "current_user",
         "former",
+        "generator",
         "host",
         "is_copy",
         "is_replica",
+        "is_seeded",
         "last",
         "last_copy",
         "locker",
         "path",
         "session_user",
+        "setting_state",
         "settings",
         "statement",
         "work_memory",
@@ -121,7 +137,9 @@ class SessionValues:
         self.current_user = self.session_user = SUPERUSER
         self.path = DEFAULT_PATH
         self.constants: dict[object, tuple[Any, ...]] = {}
-        self.is_copy = self.is_replica = False
+        self.setting_state: object = None
+        self.generator: Random | None = None
+        self.is_copy = self.is_replica = self.is_seeded = False
         self.last: int | None = None
         self.locker: RowLocker | None = None
         self.host: RoutineHost | None = None
@@ -161,6 +179,8 @@ class SessionValues:
         given.locker, given.host, given.is_replica = self.locker, self.host, self.is_replica
         given.current_user, given.session_user = self.current_user, self.session_user
         given.settings = None if self.settings is None else self.settings.copy()
+        given.generator = copy(self.generator) if self.is_seeded else self.generator
+        given.is_seeded = self.is_seeded
         given.former = {one: iter(values) for one, values in statement.items()}
         return given
 
@@ -192,6 +212,18 @@ class SessionValues:
                 self.statement.setdefault(sequence.id, []).extend(drawn[-len(taken) :])
         return drawn
 
+    def random(self) -> float:
+        """random(): at least 0, below 1."""
+        if self.is_seeded:
+            self.last_copy = None
+        if self.generator is None:
+            self.generator = Random()
+        return self.generator.random()
+
+    def set_seed(self, seed: float) -> None:
+        """setseed(). A rollback does not undo it."""
+        self.generator, self.is_seeded, self.last_copy = Random(seed), True, None
+
     def random_uuid(self) -> UUID:
         """gen_random_uuid(): a statement that runs again gets the same ones, as from a sequence."""
         value: UUID = next(self.former.get(_UUIDS, _NONE), None) or random_uuid()
@@ -217,9 +249,14 @@ class SessionValues:
             self.constants[key] = values
         return values
 
+    def outdate_constants(self) -> None:
+        """Invalidate the values that were computed from settings or roles."""
+        self.constants.clear()
+        self.setting_state = self.settings and self.settings.state
+
     def settings_changed(self) -> None:
         """The next copy must have the new settings."""
-        self.constants.clear()
+        self.outdate_constants()
         self.last_copy = None
         self.is_replica = self.settings is not None and self.settings.get("session_replication_role") == "replica"
 

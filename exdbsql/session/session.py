@@ -22,7 +22,7 @@ from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.prepared import Prepare
-from exdbsql.common.cancellation import Cancellation
+from exdbsql.common.cancellation import Cancellation, executing
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN, SessionInterface
 from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters, Result, result_of
@@ -479,7 +479,7 @@ class Session:
         self.timer.refresh()
         if (style := self.settings.date_style()) != self.date_style:
             self._guard.use_date_style(style)
-            if block.locks.in_routine:
+            if executing.get() is self._running:  # The rest of the statement has the new style.
                 current_date_style.set(style)
             self.plans.choose_catalog()
         self.plans.follow_path()

@@ -5,7 +5,7 @@ therefore do not depend on the session, the time zone database or the version of
 """
 
 from collections.abc import Callable
-from contextvars import ContextVar, copy_context
+from contextvars import Context, ContextVar, copy_context
 from datetime import tzinfo
 from typing import Any, Final, TypeVar
 
@@ -62,6 +62,15 @@ _ORDERS: Final = {
     **dict.fromkeys(("dmy", "euro", "european"), "DMY"),
     **dict.fromkeys(("mdy", "us", "noneuro", "noneuropean"), "MDY"),
 }
+
+
+def run_in(variables: Context, work: Callable[..., T], *arguments: Any) -> T:
+    """Call `work` in a copy of the current context variables, and keep the style that it sets."""
+    try:
+        return variables.run(work, *arguments)
+    finally:
+        if (style := variables.get(current, DEFAULT)) is not current.get():
+            current.set(style)
 
 
 def parse_date_style(value: str, before: DateStyle = DEFAULT) -> DateStyle:

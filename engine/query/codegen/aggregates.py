@@ -19,7 +19,7 @@ from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, appen
 from exdbsql.engine.query.codegen.routine_calls import aggregate_function
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE, with_yield_points
 from exdbsql.engine.query.functions.aggregates import find_aggregate
-from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.expressions import Column, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     AggregateCall,
@@ -29,10 +29,11 @@ from exdbsql.engine.query.ir.plan import (
     holds_plan,
     leading_scan,
     provided_rels,
+    rewrite,
     used_rels,
     walk,
 )
-from exdbsql.engine.query.ir.volatility import gives_the_same
+from exdbsql.engine.query.ir.volatility import differs_per_call, gives_the_same
 from exdbsql.engine.query.rules.costing.estimates import scans_by_rel
 from exdbsql.engine.query.runtime.spilling.hashing import partitions, partitions_of_keys
 from exdbsql.engine.txn.table_scan import TableScan
@@ -206,6 +207,8 @@ class AggregateCompiler:
         dependent = self._dependent_keys(plan)
         if all(map(can_accumulate, plan.calls)):
             return self._accumulated(plan, dependent, clauses, inner)
+        if self.module.follows_settings(plan.calls) and differs_per_call(plan):
+            plan, clauses, pattern = self._with_early_arguments(plan, clauses, pattern, inner)
         if dependent:
             return self._by_primary_keys(plan, dependent, clauses, pattern, frame, inner)
         member, pattern = self._member(plan, pattern, inner)
@@ -222,6 +225,26 @@ class AggregateCompiler:
         comma = "," if len(keys) + len(calls) == 1 else ""
         rows = f"[({values}{comma}) for {key}, {members} in {groups}.items() {YIELD_CLAUSE}]"
         return frame.assign("grouped", rows)
+
+    def _with_early_arguments(
+        self, plan: Aggregate, clauses: list[str], pattern: str, frame: Frame
+    ) -> tuple[Aggregate, list[str], str]:
+        """Compute the arguments when their row arrives, because later rows may change the settings."""
+        clauses, variables, calls = [*clauses], [pattern] * (pattern != "_"), []
+
+        def computed(expr: Expr, condition: Expr | None = None) -> Expr:
+            compiler, rel = self.streams.expressions(frame), min([0, *frame.env]) - 1
+            code = compiler.value(expr) + (f" if {compiler.true(condition)} else None" if condition else "")
+            variables.append(self.streams.variable(rel, "argument", frame))
+            clauses.append(f"if ({variables[-1]} := ({code},))")
+            return Column(expr.type, expr.nullable, rel, 0, "argument")
+
+        for call in plan.calls:
+            condition = call.condition and computed(call.condition)
+            args = tuple(computed(arg, condition) if not isinstance(arg, (Const, Param)) else arg for arg in call.args)
+            order = rewrite(call.order, dict(zip(call.args, args, strict=True)).get)
+            calls.append(replace(call, args=args, condition=condition, order=order))
+        return replace(plan, calls=tuple(calls)), clauses, ", ".join(variables) or "_"
 
     def _accumulated(self, plan: Aggregate, dependent: set[Expr], clauses: list[str], frame: Frame) -> str:
         if plan.keys and not (dependent or plan.presorted):

@@ -19,6 +19,7 @@ from exdbsql.engine.query.codegen.trigger_conditions import compile_triggers
 from exdbsql.engine.query.codegen.yield_points import YIELD_LINE
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Plan, Values, holds_plan, output_columns
+from exdbsql.engine.query.ir.setting_dependence import reads_settings
 from exdbsql.engine.query.ir.statements import (
     BoundStatement,
     Change,
@@ -30,7 +31,7 @@ from exdbsql.engine.query.ir.statements import (
     as_tuple,
     events_of,
 )
-from exdbsql.engine.query.ir.volatility import called_routines, differs_per_row, is_volatile
+from exdbsql.engine.query.ir.volatility import called_routines, differs_per_row, evaluated_parts, is_volatile
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS
 from exdbsql.engine.txn.writes.statement import Target
 
@@ -77,6 +78,7 @@ class ChangeCompiler:
         self.has_one_row = steps.has_one_row(change.source)
         depends_on_earlier = isinstance(change, Merge) or (isinstance(change, Insert) and change.conflict is not None)
         self.writes_singly = statement.is_observed or depends_on_earlier or self.has_one_row
+        self.writes_singly |= statement.bound.setting_changes == "expected"
         self.on_demand = not self.has_one_row and self._must_take_turns()
         if self.on_demand:
             module.pipelined.on_demand(change.source)
@@ -87,6 +89,10 @@ class ChangeCompiler:
         """Whether the source must not compute a row before the previous one has taken all its steps."""
         change, bound = self.change, self.statement.bound
         queries = tuple(part for _, part in bound.tables if isinstance(part, Plan))
+        if bound.setting_changes == "expected":
+            reader = evaluated_parts(bound) if isinstance(change, Insert) else change.source
+            if reads_settings(reader) or differs_per_row(change.source):
+                return True
         if isinstance(change, Insert):
             if self.statement.is_observed:
                 return bound.is_batch or is_volatile((change.source, queries))

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
+from exdbsql.engine.query.codegen.deferral import on_first_use
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Param
 from exdbsql.engine.query.ir.plan import walk
@@ -31,6 +32,8 @@ def is_constant(expr: Call, frame: Frame) -> bool:
 def folded(expr: Call, frame: Frame, code: Callable[[Frame], str]) -> str:
     """Source of the value that was computed before the loops; `code` gives that of the expression."""
     module = frame.module
+    if module.follows_settings(expr):
+        return on_first_use(module, "constant", code, per_settings=True)
     name = module.hoisted.get(("constant", expr))
     if name is None:
         name = module.hoisted["constant", expr] = module.name("constant")

@@ -15,10 +15,11 @@ from contextlib import contextmanager
 from typing import Final
 
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
-from exdbsql.engine.query.ir.volatility import is_observable
+from exdbsql.engine.query.ir.volatility import has_effects, is_observable
 from exdbsql.schema.base.recursion import recursive
 
 _USE: Final = re.compile(r"\((_\d+) if _\d+ else \(_\d+\)\(\)\)")
+SETTING_STATE: Final = "(txn and txn.given_values.setting_state)"
 _GUARD: Final = "if True and "
 """Begins the blocks of `only_if`, which have no ``else``."""
 _MOST_DIRECT_CALLS: Final = 20
@@ -38,19 +39,27 @@ def computed_once(module: Module, work: object, label: str, code: Callable[[Fram
     return value if value.isidentifier() else module.root.assign(label, value)
 
 
-def on_first_use(module: Module, label: str, code: Callable[[Frame], str]) -> str:
+def computed_per_settings(module: Module, work: object, label: str, code: Callable[[Frame], str]) -> str:
+    """Like `computed_once`, for work that SQL defines for each row. A change of settings repeats it if it reads them."""
+    if module.follows_settings(work) and not has_effects(work):
+        return on_first_use(module, label, code, per_settings=True)
+    return computed_once(module, work, label, code)
+
+
+def on_first_use(module: Module, label: str, code: Callable[[Frame], str], *, per_settings: bool = False) -> str:
     """Like `computed_once`, but always deferred."""
     name = module.name(label)
     known, compute = module.companion(name, "known"), module.companion(name, "compute")
     body = Frame(module, [f"nonlocal {name}, {known}"])
     with as_root(body):
-        body.add(f"{name}, {known} = {code(body)}, True")
+        body.add(f"{name}, {known} = {code(body)}, {SETTING_STATE if per_settings else True}")
     definition = Frame(module, [f"{name} = {known} = False"])
     if len(module.deferred) >= _MOST_DIRECT_CALLS:
         definition.add(f"@{module.bind('recursive', recursive)}")
     definition.define(compute, [], body, name)
     module.deferred.append(definition.lines)
-    return f"({name} if {known} else ({compute})())"  # `with_yield_points` does not count this form as a call.
+    test = f"{known} == {SETTING_STATE}" if per_settings else known
+    return f"({name} if {test} else ({compute})())"  # `with_yield_points` does not count this form as a call.
 
 
 def variable_of(source: str) -> str | None:

@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen import constants, deep, routine_calls
-from exdbsql.engine.query.codegen.deferral import computed_once, variable_of
+from exdbsql.engine.query.codegen.deferral import computed_per_settings, variable_of
 from exdbsql.engine.query.codegen.fusion import fused, fused_equality
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.codegen.yield_points import YIELD_CLAUSE
@@ -51,6 +51,7 @@ from exdbsql.engine.query.ir.expressions import (
 )
 from exdbsql.engine.query.ir.plan import holds_plan, used_rels
 from exdbsql.engine.query.ir.session_constants import is_session_constant
+from exdbsql.engine.query.ir.setting_dependence import with_session_names
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema.base.recursion import recursive
@@ -215,6 +216,8 @@ class ExpressionCompiler:
 
     def call(self, expr: Call) -> str:
         """Source of a call whose template is complete."""
+        if self.module.settings_may_change:
+            expr = with_session_names(expr)
         if expr.name in missing_years.CONSUMERS:
             expr = missing_years.tolerating_missing_year(expr)
         if expr.template in _TO_FLOAT and isinstance(expr.args[0], Param):
@@ -470,7 +473,7 @@ class ExpressionCompiler:
             def values(frame: Frame) -> str:
                 return f"array_values({ExpressionCompiler(frame, self.subqueries).value(expr.array)})"
 
-            name = self.module.hoisted[expr.array] = computed_once(self.module, expr.array, "values", values)
+            name = self.module.hoisted[expr.array] = computed_per_settings(self.module, expr.array, "values", values)
         return name
 
     def listed(self, condition: Expr) -> str:

@@ -77,7 +77,9 @@ class FixedPoint:
         """Whether a number is the same for all rows, and never NULL."""
         if used_rels(value) or value.nullable or not value.known_type.is_numeric:
             return False
-        return isinstance(value, (Param, Const)) or (isinstance(value, Call) and is_constant(value, self._any_row()))
+        frame = self._any_row()
+        is_folded = isinstance(value, Call) and is_constant(value, frame)
+        return isinstance(value, (Param, Const)) or (is_folded and not frame.module.follows_settings(value))
 
     def _any_row(self) -> Frame:
         return Frame(self.module, self.frame.lines, {self.found.scan.rel: "row"})

@@ -17,10 +17,11 @@ from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.statements import BoundStatement
-from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, locks_rows
+from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, has_effects, locks_rows
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.engine.txn.statement_start import with_statement_start
 from exdbsql.schema.base.decimal_context import NumericContext
+from exdbsql.schema.values import date_style
 
 _MANY: Final = 20
 _NUMERIC: Final = NumericContext(NUMERIC_CONTEXT)
@@ -84,10 +85,13 @@ def compile_stream(
 def compile_on_demand(
     bound: BoundStatement, database: Catalog, *, spills: bool = False
 ) -> Callable[[Any, tuple[Any, ...]], Any]:
-    """Like `compile_stream`, for a query with effects. An `OpenQuery` runs the function."""
+    """Like `compile_stream`, for a query that has effects or reads settings. An `OpenQuery` runs the function."""
     assert bound.query is not None
     module, switch = _module(bound, database, spills, partial(compile_on_demand, bound, database, spills=True))
+    module.settings_may_change = True
     module.pipelined.analyse(bound, is_fetched=True)
+    if not has_effects(bound.query):
+        module.pipelined.stream(bound.query)
     use_statement_reads(module, bound)
     return _compiled(module, switch, RowsCompiler(module).iterators.iterator(bound.query, module.root)).call
 
@@ -97,6 +101,7 @@ def _module(
 ) -> tuple[Module, list[str]]:
     """The module that suits the places of a statement's tables, and the first lines of its function."""
     module, stores = Module(database, folds=True, defers=True), scanned_stores(bound, database)
+    module.settings_may_change = bound.setting_changes != "none"
     if spills or any(store.is_on_disk for store in stores):
         expect_disk(module, bound)
         return module, []
@@ -125,7 +130,7 @@ def with_exact_numerics(variables: Context) -> Context:
 
 def in_numeric_context(run: Callable[..., Any], *arguments: Any) -> Any:
     """Call a function in the decimal context of generated code."""
-    return with_exact_numerics(copy_context()).run(run, *arguments)
+    return date_style.run_in(with_exact_numerics(copy_context()), run, *arguments)
 
 
 def parameter_lines(slots: Collection[int]) -> list[str]:

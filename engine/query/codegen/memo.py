@@ -5,13 +5,14 @@ table, this computes no unused groups.
 
 A subquery is not memoized if it calls volatile or user-defined functions. The same applies if its outer values are
 unhashable, or can be equal without being identical (1.0 and 1.00). The cache is cleared at `MOST` entries to bound its
-memory.
+memory, and when settings change.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
+from exdbsql.engine.query.codegen.deferral import SETTING_STATE
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Column
 from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
@@ -34,7 +35,12 @@ def remembered(module: Module, plan: Plan, body: Frame, result: str, outer: Fram
     codes = [f"{body.env[c.rel]}[{c.index}]" for c in columns]
     key = codes[0] if len(codes) == 1 else f"({', '.join(codes)})"
     memo = module.root.assign("memo", "{}")
+    validation = []
+    if module.follows_settings(plan):
+        state = module.root.assign("state", "[None]")
+        validation = [f"if {state}[0] != {SETTING_STATE}:", f"    {state}[0] = {SETTING_STATE}", f"    {memo}.clear()"]
     body.lines[:0] = [
+        *validation,
         f"if {key} in {memo}:",
         f"    return {memo}[{key}]",
         f"if len({memo}) >= {MOST}:",

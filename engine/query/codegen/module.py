@@ -12,6 +12,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.namespace import Namespace
 from exdbsql.engine.query.codegen.yield_points import with_yield_points
+from exdbsql.engine.query.ir.setting_dependence import reads_settings
 from exdbsql.engine.query.ir.volatility import called_routines
 from exdbsql.engine.query.rules.pipelining import Pipelining
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
@@ -29,6 +30,7 @@ class Module(Namespace):
         numeric: whether it does arithmetic on numerics.
         folds: whether it may compute constants before its loops.
         defers: whether work waits for its first use (`deferral`).
+        settings_may_change: whether that can happen while the function runs.
         deferred: the definitions of that work, which precede the lines of the root.
         subqueries: the source of each deferred subquery. Unlike `hoisted`, it is valid in the whole function.
         common_tables: the source of the rows of each uncorrelated common table expression.
@@ -47,6 +49,7 @@ class Module(Namespace):
     numeric: bool = False
     folds: bool = False
     defers: bool = False
+    settings_may_change: bool = False
     deferred: list[list[str]] = field(default_factory=list)
     subqueries: dict[Any, str] = field(default_factory=dict)
     common_tables: dict[int, str] = field(default_factory=dict)
@@ -64,6 +67,10 @@ class Module(Namespace):
     def calls_routine(self, value: Any) -> bool:
         """Whether a plan or an expression calls a routine of the dictionary."""
         return bool(self.database.dictionary.routines) and any(called_routines(value))
+
+    def follows_settings(self, value: Any) -> bool:
+        """Whether a change of settings may outdate the result of a plan or an expression within one run."""
+        return self.settings_may_change and reads_settings(value)
 
     def temporary(self) -> str:
         """A name for a value inside an expression."""

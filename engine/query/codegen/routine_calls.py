@@ -8,12 +8,13 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.codegen.deferral import on_first_use
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Param
 from exdbsql.engine.query.ir.plan import AggregateCall, Scan, walk
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import evaluated_parts, is_volatile
-from exdbsql.engine.query.runtime.routines import Callee, RoutineAggregate, kept
+from exdbsql.engine.query.runtime.routines import Callee, RoutineAggregate
 from exdbsql.schema.model.partition_tree import with_partitions
 
 if TYPE_CHECKING:
@@ -30,7 +31,21 @@ def use_statement_reads(module: Module, bound: BoundStatement) -> None:
 
 
 def call_code(compiler: ExpressionCompiler, call: Call) -> str:
-    """Source of the call of a routine. A stable call that reads no row runs at most once for a statement."""
+    """Source of the call of a routine. A stable call that reads no row runs again only after a change of settings."""
+    module = compiler.module
+    if not module.folds or is_volatile(call) or not all(isinstance(p, (Call, Param, Const, Clock)) for p in walk(call)):
+        return _each_call(compiler, call)
+    if call not in module.subqueries:
+        module.subqueries[call] = on_first_use(
+            module,
+            "result",
+            lambda body: _each_call(type(compiler)(body, compiler.subqueries), call),
+            per_settings=module.follows_settings(call),
+        )
+    return module.subqueries[call]
+
+
+def _each_call(compiler: ExpressionCompiler, call: Call) -> str:
     module = compiler.module
     assert call.routine is not None
     callee = module.hoisted.get(("routine", call.routine))
@@ -38,13 +53,7 @@ def call_code(compiler: ExpressionCompiler, call: Call) -> str:
         found = module.root.assign(f"routine_{call.name}", "[None]")
         finder = module.bind(f"find_{call.name}", Callee(call.routine, module.database.dictionary).find)
         callee = module.hoisted["routine", call.routine] = f"({found}[0] or {finder}(txn, {found}))"
-    code = compiler.call(replace(call, template=call.template.replace("routine(", f"{callee}(", 1)))
-    if not module.folds or is_volatile(call) or not all(isinstance(p, (Call, Param, Const, Clock)) for p in walk(call)):
-        return code
-    result = module.hoisted.get(("result", call))
-    if result is None:
-        result = module.hoisted["result", call] = module.root.assign("result", "[]")
-    return f"({result}[0] if {result} else {module.bind('kept', kept)}({result}, {code}))"
+    return compiler.call(replace(call, template=call.template.replace("routine(", f"{callee}(", 1)))
 
 
 def aggregate_function(compiler: ExpressionCompiler, call: AggregateCall) -> str:

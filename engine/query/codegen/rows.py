@@ -300,7 +300,8 @@ class RowsCompiler:
     def _listed(self, plan: Plan, frame: Frame) -> str:
         """The rows of a part of a union; of one of many, under a name."""
         rows = self.rows(plan, frame)
-        return rows if isinstance(plan, (Project, Values)) and not has_effects(plan) else frame.assign("part", rows)
+        may_wait = isinstance(plan, (Project, Values)) and not (has_effects(plan) or self.module.follows_settings(plan))
+        return rows if may_wait else frame.assign("part", rows)
 
     def define_common_tables(self, plan: With, frame: Frame) -> None:
         """Add the lines that define the tables of a WITH clause."""

@@ -132,7 +132,7 @@ class ScanCompiler:
 
     def _filtered(self, plan: Scan, frame: Frame) -> str:
         """The variable of an iterator over the rows that pass the filters, or "" if the loop must test them."""
-        if not self._may_use_lists() or not _has_simple_filters(plan):
+        if not self._may_use_lists() or not _has_simple_filters(plan) or plan in self.module.pipelined:
             return ""
         by_key = self._filtered_by_key(plan, frame)
         if plan.access is not None and not by_key:
@@ -174,7 +174,7 @@ class ScanCompiler:
         rows = self._one_pass(plan)
         outer = [f for f in plan.filters if used_rels(f) - {plan.rel}]
         local = tuple(f for f in plan.filters if f not in outer)
-        if not outer or not local or needs_guard(local):
+        if not outer or not local or needs_guard(local) or self.module.follows_settings(local):
             return rows, plan.filters
         key = ("filtered", plan.rel, local)
         if key not in self.module.hoisted:
@@ -276,6 +276,7 @@ class ScanCompiler:
         inner = Frame(self.module, [], {})
         name = self.streams.variable(plan.rel, plan.alias, inner)
         local = [f for f in plan.filters if used_rels(f) <= {plan.rel} and not needs_guard(f)]
+        local = [f for f in local if not self.module.follows_settings(f)]
         if plan.is_barrier:
             local = list(takewhile(local.__contains__, plan.filters))
         outer = [f for f in plan.filters if f not in local]

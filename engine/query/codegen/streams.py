@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.codegen.deferral import computed_once, must_wait, on_first_use, only_if
+from exdbsql.engine.query.codegen.deferral import computed_per_settings, must_wait, on_first_use, only_if
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.harmless import HARMLESS
 from exdbsql.engine.query.codegen.index_reads import key_of
@@ -169,7 +169,9 @@ class StreamCompiler:
         elif frame.lines is self.module.root.lines:
             rows = self._named(plan.alias, self.rows.iterators.spool(plan.plan, self.module.root), frame)
         else:
-            rows = computed_once(self.module, plan, f"rows_{plan.alias}", partial(self.rows.iterators.spool, plan.plan))
+            rows = computed_per_settings(
+                self.module, plan, f"rows_{plan.alias}", partial(self.rows.iterators.spool, plan.plan)
+            )
         return [f"for {self.variable(plan.rel, plan.alias, frame)} in {self.unlisted(rows)}"]
 
     def unlisted(self, rows: str) -> str:
@@ -275,6 +277,8 @@ class StreamCompiler:
                 found = build(frame)
         elif used_rels((plan.right, plan.right_keys)) - provided_rels(plan.right):
             found = build(frame)
+        elif frame.lines is not self.module.root.lines and self.module.follows_settings((plan.right, plan.right_keys)):
+            found = computed_per_settings(self.module, (plan.right, plan.right_keys), "right_side", build)
         elif must_wait(self.module, (plan.right, plan.right_keys)) and not _has_plain_right_side(plan):
             found = on_first_use(self.module, "right_side", build)
         else:

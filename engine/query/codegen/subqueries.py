@@ -11,7 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.column_scan import column_scan, enter
-from exdbsql.engine.query.codegen.deferral import computed_once, must_wait
+from exdbsql.engine.query.codegen.deferral import computed_once, computed_per_settings, must_wait
 from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.memo import remembered
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, indented
@@ -63,7 +63,9 @@ class SubqueryCompiler:
 
         Relation numbers tell two subqueries of the same text apart. Without FROM, only their identity does.
         """
-        is_known_by_value = any(isinstance(node, RELATIONS) for node in walk(plan)) or gives_the_same(plan)
+        is_known_by_value = any(isinstance(node, RELATIONS) for node in walk(plan)) or (
+            gives_the_same(plan) and not self.module.follows_settings(plan)
+        )
         return self._shared((wish, plan, is_known_by_value or id(plan)), work, wish, code)
 
     def _shared(self, key: object, work: object, wish: str, code: Callable[[Frame], str]) -> str:
@@ -128,8 +130,10 @@ class SubqueryCompiler:
         wanted = key_of(expr.args, compiler)
         if not isinstance(expr.plan, Project):
             return f"({wanted} in {self.value_set(expr, compiler)}.values)"
-        made = self._once(expr.plan, expr.plan, "keys_of", partial(self._key_set, expr.plan))
-        return f"({wanted} in {made})"
+        keys = partial(self._key_set, expr.plan)
+        if self.module.follows_settings(expr.plan):  # The keys stand for a correlated subquery.
+            return f"({wanted} in {computed_per_settings(self.module, expr.plan, 'keys_of', keys)})"
+        return f"({wanted} in {self._once(expr.plan, expr.plan, 'keys_of', keys)})"
 
     def _key_set(self, plan: Project, place: Frame) -> str:
         """The variable of the set of a subquery's rows, bare for one column, without those that have a NULL."""

@@ -44,8 +44,11 @@ for _name, _degrees in (
     _add(_name, (DOUBLE,), DOUBLE, _degrees)
 _add("atan2", (DOUBLE, DOUBLE), DOUBLE, n.arctan2)
 _add("atan2d", (DOUBLE, DOUBLE), DOUBLE, d.arctan2_degrees)
-_add("random", (), DOUBLE, n.random_number, volatility="volatile", is_quick=True)
-_add("setseed", (DOUBLE,), TEXT, n.set_seed, volatility="volatile")
+_RANDOM: Final = ("random_number", n.random_number), ("set_seed", n.set_seed)
+FUNCTIONS.append(
+    Function("random", (), DOUBLE, "random_number(txn)", names=_RANDOM, volatility="volatile", is_quick=True)
+)
+FUNCTIONS.append(Function("setseed", (DOUBLE,), TEXT, "set_seed(txn, {0})", names=_RANDOM, volatility="volatile"))
 for _t in _INTEGERS:
     FUNCTIONS.append(Function("mod", (_t, _t), _t, "int_modulo({0}, {1})"))
 FUNCTIONS.append(Function("mod", (NUMERIC, NUMERIC), NUMERIC, "numeric_modulo({0}, {1})"))

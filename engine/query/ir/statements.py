@@ -179,6 +179,10 @@ class Merge:
 
 Change = Insert | Update | Delete | Merge
 
+SettingChanges = Literal["none", "possible", "expected"]
+"""Whether settings change between the rows of a statement. Any volatile routine makes that possible. It is expected if
+the statement or one of its routines has a command that does it."""
+
 STATEMENT_FIELDS: Final[dict[type, tuple[str, ...]]] = {
     cls: tuple(one.name for one in fields(cls))
     for cls in (Insert, Update, Delete, Merge, MergeWhen, OnConflict, Returning)
@@ -219,6 +223,7 @@ class BoundStatement:
     reads_statement_start: bool = False
     is_batch: bool = False
     uses_large_objects: bool = False
+    setting_changes: SettingChanges = "none"
 
     @property
     def changes(self) -> list[Change]:

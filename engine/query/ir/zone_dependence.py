@@ -29,6 +29,13 @@ def _prints_bytes(call: Call) -> bool:
     return (result.is_text or result.is_json) and any(kind.name == "bytea" for kind in kinds)
 
 
+def reads_style(call: Call) -> bool:
+    """Whether the result may depend on TimeZone, DateStyle, IntervalStyle or `bytea_output`."""
+    types = [t.subtype or t for part in (call, *call.args) if part.type is not None for t in part.type.scalar_types]
+    converts_text = any(t.is_text or t.is_json for t in types) and any(t.is_temporal for t in types)
+    return converts_text or _reads_zone(call) or _prints_bytes(call)
+
+
 def depends_on_zone(value: Expr) -> bool:
     """Whether the expression may give another result in another time zone."""
     return any(isinstance(part, Call) and _reads_zone(part) for part in walk(value))

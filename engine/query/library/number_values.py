@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import bisect
 import math
-import random
-import threading
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal, localcontext
+from random import SystemRandom
 from typing import Any, Final
 
 from exdbsql.engine.query.library.array_values import map_array
@@ -28,29 +27,21 @@ from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, ordered_floa
 
 _OUT_OF_RANGE: Final = sqlstate.NUMERIC_VALUE_OUT_OF_RANGE
 _FACTORS: Final = 500
-_generators: Final = threading.local()
 
 
-def _generator() -> random.Random:
-    """The generator of this thread, which is that of a session as far as its statements can tell."""
-    made = getattr(_generators, "made", None)
-    if made is None:
-        made = _generators.made = random.Random()
-    return made
-
-
-def random_number() -> float:
+def random_number(transaction: Any) -> float:
     """``random()``: at least 0, below 1."""
-    return _generator().random()
+    return SystemRandom().random() if transaction is None else float(transaction.given_values.random())
 
 
-def set_seed(seed: float) -> str:
+def set_seed(transaction: Any, seed: float) -> str:
     """``setseed``; gives the empty text that void is."""
     if not -1 <= seed <= 1:
         raise DataError(
             f"setseed parameter {seed:g} is out of allowed range [-1,1]", sqlstate=sqlstate.INVALID_PARAMETER_VALUE
         )
-    _generator().seed(seed)
+    if transaction is not None:
+        transaction.given_values.set_seed(seed)
     return ""
 
 

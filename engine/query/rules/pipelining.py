@@ -44,6 +44,7 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
+from exdbsql.engine.query.ir.setting_dependence import reads_settings
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import (
     differs_per_call,
@@ -77,6 +78,7 @@ class Pipelining:
         self._partly_read: set[int] = set()
         self._read_once: set[int] = set()
         self._wanted: Expr | None = None
+        self._settings_change = False
 
     def __contains__(self, plan: Plan) -> bool:
         return self._decided.get(id(plan), False) or id(plan) in self._partly_read
@@ -92,6 +94,7 @@ class Pipelining:
         """
         self._ctes = {number: part for number, part in bound.tables if isinstance(part, Plan)}
         nodes = list(walk(evaluated_parts(bound) if bound.changes else bound.query))
+        self._settings_change = is_fetched or bound.setting_changes == "expected"
         if is_fetched and (root := bound.query) is not None:
             self._visit(root)
             while isinstance(root, (Cut, With)):
@@ -105,7 +108,13 @@ class Pipelining:
                 self._visit(node.child)
             elif isinstance(node, (Exists, Quantified, InSubquery)) and _stops_at_match(node):
                 self._visit(node.plan)
-            elif isinstance(node, Project) and _alternates(node):
+            elif (
+                isinstance(node, Project)
+                and _alternates(node)
+                or bound.setting_changes == "expected"
+                and isinstance(node, (Project, Aggregate))
+                and reads_settings(node)
+            ):
                 self._visit(node.child)
         for number, _, cte in (table for node in nodes if isinstance(node, With) for table in node.ctes):
             if number in self.spooled:  # A repeated subquery has several copies of its tables.
@@ -223,11 +232,11 @@ class Pipelining:
             case ProjectSet():
                 return self._visit(plan.child) or any(map(is_series, plan.calls))
             case Project(exprs=exprs) | Filter(conditions=exprs):
-                return self._visit(plan.child) or has_effects(exprs)
+                return self._visit(plan.child) or self._is_timed(exprs)
             case Scan():
-                return has_effects(plan.filters)
+                return self._is_timed(plan.filters)
             case Values():
-                return len(plan.rows) > 1 and has_effects(plan.rows)
+                return len(plan.rows) > 1 and self._is_timed(plan.rows)
             case Limit(locks=(_, *_)):
                 self._visit(plan.child)
                 return plan.limit is None or plan.limit != self._wanted  # With its reader's count, it locks a batch.
@@ -249,6 +258,10 @@ class Pipelining:
                     self.spooled.add(plan.cte)
                     return True
         return False
+
+    def _is_timed(self, exprs: object) -> bool:
+        """Whether it matters when expressions are evaluated."""
+        return has_effects(exprs) or (self._settings_change and reads_settings(exprs))
 
     def reads_spool(self, scan: CteScan) -> bool:
         """Whether the variable that a scan reads holds a `Spool` instead of a list."""

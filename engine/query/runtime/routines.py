@@ -51,12 +51,6 @@ class Callee:
         return self._call
 
 
-def kept(values: list[Any], value: Any) -> Any:
-    """Append a value to a list, and return the value."""
-    values.append(value)
-    return value
-
-
 _NO_STATE: Any = object()
 
 

@@ -16,6 +16,7 @@ from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.base.recursion import in_new_segment
 from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values import date_style
 from exdbsql.session.routines.context import RoutineSession
 from exdbsql.session.routines.loops import LoopRows
 
@@ -103,7 +104,9 @@ class CallStack:
             if depth > MAX_DEPTH:
                 raise too_deep()
             activation.frames = 0
-            return in_new_segment(lambda: function(txn, *inputs))
+            result, style = in_new_segment(lambda: (function(txn, *inputs), date_style.current.get()))
+            date_style.current.set(style)  # A segment has its own context variables.
+            return result
         finally:
             self.top = caller
             if start is not None:

@@ -204,7 +204,8 @@ def replay(block: TransactionBlock, conflict: ConflictError) -> None:
         marks, block.is_replaying = [transaction.savepoint()], True
         for entry in entries:
             transaction.deferral, transaction.given_values = entry.deferral, entry.before.again(entry.given)
-            if entry.call(transaction, entry.values) != entry.outcome:
+            assert entry.before.settings is not None
+            if entry.before.settings.date_style().run(entry.call, transaction, entry.values) != entry.outcome:
                 raise conflict
             marks.append(transaction.savepoint())
     except BaseException as problem:

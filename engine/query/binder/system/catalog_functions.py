@@ -7,13 +7,14 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.query.binder.system.path_functions import following_session
 from exdbsql.engine.query.binder.system.role_functions import (
     CURRENT_USER,
     INQUIRIES,
     PrivilegeInquiry,
     role_name,
 )
-from exdbsql.engine.query.binder.system.system_relations import catalog_source
+from exdbsql.engine.query.binder.system.system_relations import catalog_source, new_source
 from exdbsql.engine.query.catalog.lookups import Lookups
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.information_functions import SET_COLUMNS, SIGNATURES, Overloads
@@ -23,7 +24,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
-from exdbsql.schema.model.search_path import ALL_NAMES, note_names
+from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import OID, REGCLASS, TEXT, SqlType
@@ -43,9 +44,7 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
 
 def _optional_oid(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """``to_regclass`` and the like."""
-    kind = node.name.removeprefix("to_")
-    find = _once(binder.context, node.name, lambda: partial(lookups(binder.context).optional_oid, kind))
-    return replace(_call(binder, node, ((TEXT,),), SqlType(kind)), nullable=True, names=((node.name, find),))
+    return _with_implementation(binder.context, _call(binder, node, ((TEXT,),), SqlType(node.name.removeprefix("to_"))))
 
 
 def _sequence_function(binder: ExpressionBinder, node: syntax.Call) -> Expr:
@@ -94,22 +93,28 @@ def _call(binder: ExpressionBinder, node: syntax.Call, overloads: Overloads, res
     return operators.call_of(binder.context, node, found, args)
 
 
-def _implementation(context: StatementContext, name: str) -> Any:
-    note_names(ALL_NAMES)
+def _implementation(name: str, names: Names, found: Lookups | None = None) -> Any:
+    found = found or Lookups(new_source(names))
     if name in INQUIRIES:
-        inquiry = PrivilegeInquiry(INQUIRIES[name], context.names, lookups(context))
-        return lambda role, target, *rest: inquiry(
-            role, target, rest[-1]
-        )  # Columns have the privileges of their table.
+        inquiry = PrivilegeInquiry(INQUIRIES[name], names, found)
+        # Columns have the privileges of their table.
+        return lambda role, target, *rest: inquiry(role, target, rest[-1])
     if name == "pg_get_userbyid":
-        return partial(role_name, context.dictionary.access)
-    return getattr(lookups(context), name)
+        return partial(role_name, names.dictionary.access)
+    return getattr(found, name) if name in SIGNATURES else partial(found.optional_oid, name.removeprefix("to_"))
+
+
+def _with_implementation(context: StatementContext, call: Call) -> Call:
+    note_names(ALL_NAMES)
+    name = call.name
+    function = _once(context, name, partial(_implementation, name, context.names, lookups(context)))
+    call = replace(call, nullable=True, names=((name, function),))
+    return following_session(context, call, name, partial(_implementation, name))
 
 
 def _information_function(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     name = node.name
-    function = _once(binder.context, name, partial(_implementation, binder.context, name))
-    call = replace(_call(binder, node, *SIGNATURES[name]), nullable=True, names=((name, function),))
+    call = _with_implementation(binder.context, _call(binder, node, *SIGNATURES[name]))
     return binder.set_value(node, call, SET_COLUMNS[name]) if name in SET_COLUMNS else call
 
 

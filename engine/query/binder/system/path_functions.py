@@ -3,10 +3,11 @@
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
+from functools import lru_cache, partial
 from typing import Any, Final
 
-from exdbsql.engine.query.ir.expressions import Call, Const
+from exdbsql.engine.query.ir.expressions import Call, Const, Param
+from exdbsql.engine.query.ir.setting_dependence import IN_SESSION
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name
@@ -14,6 +15,7 @@ from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names, split_identifiers
 from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.values import object_names
 from exdbsql.schema.values.array import Array
 
 _TAKE_RELATIONS: Final = frozenset({"nextval", "currval", "setval", "table_digest"})
@@ -26,17 +28,14 @@ def under_search_path(context: StatementContext, call: Call) -> Call:
         return replace(call, template="(txn.given_values.path.database or txn.database_name)")
     if call.name == "current_schema":
         return replace(call, nullable=True, template="first_schema(txn)", names=(("first_schema", _current_schema),))
+    if call.name == "current_schemas":
+        return replace(call, template="schemas(txn, {0})", names=(("schemas", _current_schemas),))
     if names.path.is_stored:
-        if call.name == "current_schemas":
-            return replace(call, template="schemas(txn, {0})", names=(("schemas", _current_schemas),))
         if call.name not in _TAKE_RELATIONS or (isinstance(call.args[0], Const) and call.name != "table_digest"):
             return call
         late = ("late", partial(_in_session, _table if call.name == "table_digest" else _sequence))
         name = Call(TEXT, call.args[0].nullable, "regclass", "late(txn, {0})", call.args[:1], names=(late,))
         return replace(call, args=(name, *call.args[1:]))
-    if call.name == "current_schemas":
-        paths = _schemas(names.searched, False), _schemas(names.searched, True)
-        return replace(call, template="search_paths[{0}]", names=(("search_paths", paths),))
     if call.name in _TAKE_RELATIONS and call.args[0].type is not None and call.args[0].type.is_text:
         resolve = _table if call.name == "table_digest" else _sequence
         function = context.made.setdefault(resolve.__name__, text_cache(64)(lambda text: resolve(names, text)))
@@ -49,8 +48,24 @@ def under_search_path(context: StatementContext, call: Call) -> Call:
         name = Call(
             TEXT, call.args[0].nullable, "regclass", "stored({0})", call.args[:1], names=(("stored", function),)
         )
+        if not isinstance(call.args[0], (Const, Param)):  # PostgreSQL resolves a literal when it parses.
+            name = following_session(context, name, resolve.__name__, partial(partial, resolve))
         return replace(call, args=(name, *call.args[1:]))
     return call
+
+
+def following_session(context: StatementContext, call: Call, label: str, make: Callable[[Names], Any]) -> Call:
+    """Add the `IN_SESSION` function to a call. `make` returns the function for other names, and `label` identifies it."""
+    planned, path = call.names[0][1], context.catalog_names.path
+    dictionary = context.catalog_names.dictionary
+    for_path = lru_cache(1)(lambda current: make(Names(dictionary, current)))
+
+    def in_session(*arguments: Any) -> Any:
+        source: Any = object_names.current.get()
+        current = path if source is None else source().names.path
+        return (planned if current == path else for_path(current))(*arguments)
+
+    return replace(call, names=(*call.names, (IN_SESSION, context.made.setdefault(f"{label} in session", in_session))))
 
 
 def _current_schema(transaction: Any) -> str | None:
