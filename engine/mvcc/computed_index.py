@@ -21,7 +21,7 @@ import weakref
 from collections.abc import Callable, Iterable
 from functools import partial
 from operator import is_not
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
@@ -34,11 +34,14 @@ from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, IndexDef, UniqueKey
+from exdbsql.schema.types.value_size import memory_size
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
 
 log = logging.getLogger("exdbsql.engine")
+
+_SAMPLED_KEYS: Final = 8
 
 Known = dict[int, tuple[Row, Any]]
 """Rows and their index values, by the identity of the row."""
@@ -133,6 +136,14 @@ class ComputedIndex(Index):
     def is_null(self, value: Any) -> bool:
         """Whether the value contains NULL or is `OUTSIDE`, and so equals no other value."""
         return value is OUTSIDE or super().is_null(value)
+
+    def size(self) -> int:
+        """Computed keys are not shared with the rows. Those at both ends of the order stand for all."""
+        if not self.is_functional:
+            return super().size()
+        ends = (self._sorted_part.batch(None, None, reverse, _SAMPLED_KEYS, copy=True) for reverse in (False, True))
+        keys = [key for end in ends for key in end]
+        return super().size() + sum(map(memory_size, keys)) * len(self._buckets) // (len(keys) or 1)
 
     def inputs_differ(self, before: Row, after: Row) -> bool:
         """Whether an update may change the value."""

@@ -4,6 +4,7 @@ import re
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
+from exdbsql.schema.types.value_size import text_size
 from exdbsql.schema.values.conversion import Conversions, mismatch, unreadable
 
 LETTERS: Final = {
@@ -57,7 +58,8 @@ def _coerce(value: Any) -> str | None:
 
 TYPES: Final = (
     TypeDefinition(
-        "aclitem", "aclitem", 1033, 1034, 12, "Uip", lambda _: Conversions(None, None, _coerce, _coerce, str),
+        "aclitem", "aclitem", 1033, 1034, 12, "Uip", text_size,
+        lambda _: Conversions(None, None, _coerce, _coerce, str),
         ("aclitem",), base="text", binary=BinaryForm(str.encode, lambda data: _coerce(data.decode())),
     ),
 )  # fmt: skip

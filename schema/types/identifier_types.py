@@ -7,6 +7,7 @@ from exdbsql.schema.base.identifiers import truncate_name
 from exdbsql.schema.types.number_types import integer_conversions
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
 from exdbsql.schema.types.text_types import value_to_text
+from exdbsql.schema.types.value_size import INTEGER_BYTES, memory_size, text_size
 from exdbsql.schema.values.conversion import Conversions, out_of_range
 from exdbsql.schema.values.object_names import oid_text, read_oid
 from exdbsql.schema.values.single_bytes import char_to_integer, integer_to_char, text_to_char
@@ -62,7 +63,9 @@ def _alias(name: str) -> TypeDefinition:
 
     made = Conversions(int, number.guard, coerce, lambda text: read_oid(name, text), lambda oid: oid_text(name, oid))
     binary = _OID_FORM._replace(encode=lambda value: _UINT32.pack(read_oid(name, value)))
-    return TypeDefinition(name, name, *OID_ALIASES[name], 4, "Nip", lambda _: made, base="text", binary=binary)
+    return TypeDefinition(
+        name, name, *OID_ALIASES[name], 4, "Nip", INTEGER_BYTES, lambda _: made, base="text", binary=binary
+    )
 
 
 def _char(t: Modifiers) -> Conversions:
@@ -77,10 +80,12 @@ _CHAR_FORM: Final = BinaryForm(
 )
 _T: Final = TypeDefinition
 TYPES: Final = (
-    _T("name", "name", 19, 1003, 64, "Scp", _name, ("name",), base="text", collation_oid=950, element_oid=18),
-    _T("oid", "oid", 26, 1028, 4, "Nip", _oid, ("oid",), base="bigint", is_preferred=True, binary=_OID_FORM),
-    _T('"char"', "char", 18, 1002, 1, "Zcp", _char, base="text", binary=_CHAR_FORM),
-    _T("int2vector", "int2vector", 22, 1006, -1, "Aip", element_oid=21),
-    _T("oidvector", "oidvector", 30, 1013, -1, "Aip", element_oid=26),
+    _T("name", "name", 19, 1003, 64, "Scp", text_size, _name, ("name",), base="text", collation_oid=950,
+       element_oid=18),
+    _T("oid", "oid", 26, 1028, 4, "Nip", INTEGER_BYTES, _oid, ("oid",), base="bigint", is_preferred=True,
+       binary=_OID_FORM),
+    _T('"char"', "char", 18, 1002, 1, "Zcp", text_size, _char, base="text", binary=_CHAR_FORM),
+    _T("int2vector", "int2vector", 22, 1006, -1, "Aip", memory_size, element_oid=21),
+    _T("oidvector", "oidvector", 30, 1013, -1, "Aip", memory_size, element_oid=26),
     *map(_alias, OID_ALIASES),
 )  # fmt: skip

@@ -8,6 +8,7 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
+from exdbsql.schema.types.value_size import FIXED_BYTES
 from exdbsql.schema.values.conversion import Conversions, mismatch, unreadable
 from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
 
@@ -72,7 +73,7 @@ def _conversions(t: Modifiers) -> Conversions:
 
 TYPES: Final = tuple(
     TypeDefinition(
-        name, name, oid, array_oid, -1, "Iim", _conversions, (name,), io_prefix=f"{name}_",
+        name, name, oid, array_oid, -1, "Iim", FIXED_BYTES[Inet], _conversions, (name,), io_prefix=f"{name}_",
         binary=BinaryForm(Inet.to_bytes, Inet.from_bytes), is_preferred=name == "inet",
     )
     for name, oid, array_oid in (("inet", 869, 1041), ("cidr", 650, 651))

@@ -5,6 +5,7 @@ from typing import Any, Final, NoReturn
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.registry import Modifiers, TypeDefinition
 from exdbsql.schema.types.text_types import value_to_text
+from exdbsql.schema.types.value_size import memory_size
 from exdbsql.schema.values.conversion import Conversions
 from exdbsql.schema.values.record import Record
 
@@ -23,4 +24,6 @@ def _conversions(t: Modifiers) -> Conversions:
     return Conversions(None, None, _coerce, _refuse_input, value_to_text)
 
 
-TYPES: Final = (TypeDefinition("record", "record", 2249, 2287, -1, "Pdx", _conversions, io_prefix="record_"),)
+TYPES: Final = (
+    TypeDefinition("record", "record", 2249, 2287, -1, "Pdx", memory_size, _conversions, io_prefix="record_"),
+)

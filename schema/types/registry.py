@@ -17,6 +17,12 @@ from exdbsql.schema.base.manifests import Manifest, manifests
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.values.conversion import Conversions
 
+Size = int | Callable[[Any], int]
+"""The bytes of every value with all its parts, or a function that estimates them for a value that is not NULL.
+
+The result must never change for a value, because a deletion subtracts it from the size of the table.
+"""
+
 
 class Modifiers(Protocol):
     """The name and the parameters of a `SqlType`."""
@@ -91,6 +97,7 @@ class TypeDefinition:
         array_oid: 0 if there is no array type.
         length: ``typlen``.
         layout: the letters of ``typcategory``, ``typalign`` and ``typstorage``.
+        size: the memory that a value takes. Every limit on memory relies on it.
         conversions: makes the conversions for given parameters. None if the type only occurs in the catalogs and in
             routines. Its values are strings then.
         spellings: the words that name the type in SQL, if it takes no parameters.
@@ -112,6 +119,7 @@ class TypeDefinition:
     array_oid: int
     length: int
     layout: str
+    size: Size
     conversions: Callable[[Modifiers], Conversions] | None = None
     spellings: tuple[str, ...] = ()
     base: str | None = None

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from exdbsql.schema.types.number_types import integer_conversions
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
+from exdbsql.schema.types.value_size import INTEGER_BYTES
 from exdbsql.schema.values.conversion import Conversions, mismatch, out_of_range, unreadable
 
 _UINT32: Final = Struct("!I")
@@ -80,13 +81,14 @@ def _xid8(t: Modifiers) -> Conversions:
 
 
 TYPES: Final = (
-    TypeDefinition("tid", "tid", 27, 1010, 6, "Usp", _tid, ("tid",), None, BinaryForm(_tid_bytes, _tid_of_bytes)),
+    TypeDefinition("tid", "tid", 27, 1010, 6, "Usp", INTEGER_BYTES, _tid, ("tid",), None,
+                   BinaryForm(_tid_bytes, _tid_of_bytes)),
     TypeDefinition(
-        "xid", "xid", 28, 1011, 4, "Uip", _xid, ("xid",), "bigint",
+        "xid", "xid", 28, 1011, 4, "Uip", INTEGER_BYTES, _xid, ("xid",), "bigint",
         BinaryForm(_UINT32.pack, lambda data: _UINT32.unpack(data)[0]),
     ),
     TypeDefinition(
-        "xid8", "xid8", 5069, 271, 8, "Udp", _xid8, ("xid8",), accepts=(int,),
+        "xid8", "xid8", 5069, 271, 8, "Udp", INTEGER_BYTES, _xid8, ("xid8",), accepts=(int,),
         binary=BinaryForm(_UINT64.pack, lambda data: _UINT64.unpack(data)[0]),
     ),
 )  # fmt: skip

@@ -62,7 +62,12 @@ from exdbsql.schema.types import (
     standard_types,
     text_types,
 )
-from exdbsql.schema.types.registry import TYPES, TypeDefinition
+from exdbsql.schema.types.registry import TYPES, Size, TypeDefinition
+from exdbsql.schema.types.value_size import (
+    SHORT_NUMERIC_BYTES,
+    SHORT_NUMERIC_DIGITS,
+    memory_size,
+)
 from exdbsql.schema.values.adaptation import NATIVE_CLASSES, adapt
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.conversion import Conversions
@@ -171,6 +176,15 @@ class SqlType:
         """The entry in the registry; None for arrays and for the user's types."""
         is_derived = self.element is not None or self.is_enum or self.is_composite
         return None if is_derived else TYPES.by_name.get(self.name)
+
+    @property
+    def size(self) -> Size:
+        """The memory of a value. Arrays and the user's types take that of their parts, and enum values are shared."""
+        if self.name == "numeric" and self.precision is not None and self.precision <= SHORT_NUMERIC_DIGITS:
+            return SHORT_NUMERIC_BYTES
+        if self.is_enum:
+            return 0
+        return memory_size if (definition := self.definition) is None else definition.size
 
     @property
     def is_integer(self) -> bool:

@@ -1,11 +1,13 @@
 """Estimates of the size of values, in memory and in serialized form."""
 
-from collections.abc import Iterable, Sequence
-from datetime import date, datetime
+from collections.abc import Callable, Iterable, Sequence
+from datetime import date, datetime, time
 from decimal import Decimal
 from operator import itemgetter, length_hint
 from sys import getsizeof
+from types import NoneType
 from typing import Any, Final
+from uuid import UUID
 
 from exdbsql.schema.base.size_limits import (
     MAX_JSONB_BYTES,
@@ -16,7 +18,11 @@ from exdbsql.schema.base.size_limits import (
     byte_length,
     check_size,
 )
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.document_sharing import MOST_MEMBERS
+from exdbsql.schema.values.inet import Inet
+from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.json_text import MAX_DEPTH, too_deep
 from exdbsql.schema.values.jsonb import Jsonb, member_columns
 from exdbsql.schema.values.record import Record
@@ -25,6 +31,20 @@ from exdbsql.schema.values.typed_value import TypedValue
 _SMALL: Final = frozenset((type(None), bool, int, float, Decimal, date, datetime))
 """What most values are, so that those are soon passed over."""
 
+INTEGER_BYTES: Final = 28
+TEXT_BYTES: Final = 52
+"""A string without its characters."""
+SHORT_NUMERIC_BYTES: Final = 104
+SHORT_NUMERIC_DIGITS: Final = 76
+FIXED_BYTES: Final[dict[type, int]] = {
+    NoneType: 0, bool: 0, float: 24, date: 32, time: 32, datetime: 48, UUID: 100, Interval: 96, Inet: 104,
+}  # fmt: skip
+"""The classes whose values all take about the same memory."""
+
+_DOCUMENT_BYTES: Final = 116
+_STORED_MEMBER_BYTES: Final = POINTER_BYTES + INTEGER_BYTES
+_STORED_TEXT_BYTES: Final = TEXT_BYTES - INTEGER_BYTES
+_FEW_DOCUMENTS: Final = 16
 _SCALAR_BYTES: Final = 32
 _DICT_BYTES: Final = 160
 _MEMBER_BYTES: Final = 24
@@ -97,6 +117,23 @@ def _room_behind_column(values: Sequence[Any], room: int) -> int:
     return room
 
 
+def text_size(value: str | bytes) -> int:
+    """The size of a string. One wide character widens all others, so it can exceed the length in UTF-8."""
+    if isinstance(value, bytes) or value.isascii():
+        return TEXT_BYTES + len(value)
+    # Copies are measured, because a string grows when it caches its UTF-8 form.
+    if len(value) <= SMALL:
+        stored = getsizeof(value + " ")
+    else:
+        stored = max(getsizeof(value[at : at + SMALL]) for at in range(0, len(value), SMALL)) * len(value) // SMALL
+    return max(stored, TEXT_BYTES + byte_length(value))
+
+
+def slots_size(*names: str) -> Callable[[Any], int]:
+    """The `Size` of a type whose values keep their contents in these attributes."""
+    return lambda value: OBJECT_BYTES + sum([memory_size(getattr(value, name)) for name in names])
+
+
 def memory_size(value: Any) -> int:
     """The approximate bytes that a value occupies with all its contents. Shared parts count each time they occur."""
     size = 0
@@ -104,9 +141,9 @@ def memory_size(value: Any) -> int:
     while pending:
         for part in pending.pop():
             if isinstance(part, (str, bytes)):
-                size += OBJECT_BYTES + byte_length(part)
-            elif part is None or isinstance(part, bool):
-                continue
+                size += text_size(part)
+            elif type(part) in FIXED_BYTES:
+                size += FIXED_BYTES[type(part)]
             elif isinstance(part, (int, Decimal)):
                 size += getsizeof(part)
             elif isinstance(part, dict):
@@ -114,13 +151,52 @@ def memory_size(value: Any) -> int:
                 pending += (part, part.values())
             elif isinstance(part, Jsonb):
                 pending.append((part.root,))
-            elif isinstance(part, (list, Array, Record)):
+            elif isinstance(part, TypedValue):
+                declared = TYPES.by_name[part.type_name].size
+                size += declared if isinstance(declared, int) else declared(part)
+            elif isinstance(part, (list, tuple, set, frozenset)):
                 size += OBJECT_BYTES + POINTER_BYTES * len(part)
                 pending.append(part)
-            elif isinstance(part, TypedValue):
-                size += OBJECT_BYTES + part.byte_size()
+            elif isinstance(part, (Array, Record)):
+                size += _SCALAR_BYTES + OBJECT_BYTES + POINTER_BYTES * len(part)
+                pending.append(part)
             else:
                 size += _SCALAR_BYTES
+    return size
+
+
+def documents_size(documents: Sequence[Jsonb]) -> int:
+    """The sum of `document_size`. Documents with the same keys are measured key by key."""
+    has_many = len(documents) >= _FEW_DOCUMENTS and set(map(type, documents)) == {Jsonb}
+    if not has_many or (alike := member_columns(documents)) is None:
+        return sum(map(document_size, documents))
+    keys, columns = alike
+    size = (_DOCUMENT_BYTES + _STORED_MEMBER_BYTES * len(keys) + len("".join(keys))) * len(documents)
+    for nodes in columns:
+        kinds = set(map(type, nodes))
+        if kinds == {str} and all(map(str.isascii, nodes)):
+            size += _STORED_TEXT_BYTES * len(nodes) + sum(map(len, nodes))
+        elif not (kinds <= {NoneType, bool} or (kinds == {int} and max(map(int.bit_length, nodes)) < 64)):
+            size += _nodes_size(nodes)
+    return size
+
+
+def document_size(document: Jsonb) -> int:
+    """The size of a document in its stored form (:mod:`exdbsql.schema.values.document_sharing`)."""
+    members = document.members() if type(document) is Jsonb else None
+    if members is None or len(members[0]) > MOST_MEMBERS:
+        return OBJECT_BYTES + memory_size(document)
+    keys, nodes = members
+    return _DOCUMENT_BYTES + _STORED_MEMBER_BYTES * len(keys) + len("".join(keys)) + _nodes_size(nodes)
+
+
+def _nodes_size(nodes: Iterable[Any]) -> int:
+    size = 0
+    for node in nodes:
+        if type(node) is str and node.isascii():
+            size += _STORED_TEXT_BYTES + len(node)
+        elif not (node is None or type(node) is bool or (type(node) is int and node.bit_length() < 64)):
+            size += memory_size(node)
     return size
 
 

@@ -23,6 +23,7 @@ from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_NAMES, STANDARD_DOMAIN_OIDS
 from exdbsql.schema.types.type_names import unreserved_folder
+from exdbsql.schema.types.value_size import memory_size
 
 _IO_COLUMNS: Final = {"typinput": "in", "typoutput": "out", "typreceive": "recv", "typsend": "send"}
 _TYPE_KINDS: Final = {"P": "p", "X": "p", "E": "e", "C": "c", "R": "r"}
@@ -49,7 +50,9 @@ def _with_array(t: TypeDefinition, **more: Any) -> list[dict[str, Any]]:
 
 def _row_types(source: CatalogSource) -> Iterator[dict[str, Any]]:
     for name in (*source.tables, *source.views):
-        t = TypeDefinition(name, bare_name(name), *source.oid_of.row_types(name), -1, "Cdx", io_prefix="record_")
+        t = TypeDefinition(
+            name, bare_name(name), *source.oid_of.row_types(name), -1, "Cdx", memory_size, io_prefix="record_"
+        )
         owner = roles.owner_id(source.access, ObjectKey("view" if name in source.views else "table", name))
         yield from _with_array(
             t, typnamespace=source.namespace(name), typowner=owner, typrelid=source.oid_of.relation(name)
@@ -63,7 +66,9 @@ def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
         found += _with_array(t, typnamespace=source.namespace_oid(source.folders[folder]))
     for name in source.types:
         key = ObjectKey("type", name)
-        t = TypeDefinition(name, bare_name(name), *source.oid_of.user_types(name), 4, "Eip", io_prefix="enum_")
+        t = TypeDefinition(
+            name, bare_name(name), *source.oid_of.user_types(name), 4, "Eip", memory_size, io_prefix="enum_"
+        )
         if isinstance(made := source.types[name], RangeType):
             t = replace(made.definition, name=name, short_name=t.short_name, oid=t.oid, array_oid=t.array_oid)
         if name in source.composites:

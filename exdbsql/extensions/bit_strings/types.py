@@ -8,6 +8,9 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.registry import BinaryForm, LengthModifier, Modifiers, TypeDefinition
+from exdbsql.schema.types.value_size import (
+    slots_size,
+)
 from exdbsql.schema.values.conversion import Conversions, mismatch
 from exdbsql.schema.values.typed_value import TypedValue
 
@@ -118,11 +121,13 @@ def _conversions(t: Modifiers) -> Conversions:
 _BINARY: Final = BinaryForm(_encode, _decode)
 TYPES: Final = (
     TypeDefinition(
-        "bit", "bit", 1560, 1561, -1, "Vix", _conversions, ("bit",), binary=_BINARY, io_prefix="bit_",
+        "bit", "bit", 1560, 1561, -1, "Vix", slots_size("digits"), _conversions, ("bit",), binary=_BINARY,
+        io_prefix="bit_",
         modifier=LengthModifier(MAX_BITS, 1, lambda value, length: Bits(value.digits[:length].ljust(length, "0"))),
     ),
     TypeDefinition(
-        "bit varying", "varbit", 1562, 1563, -1, "Vix", _conversions, ("varbit",), binary=_BINARY, io_prefix="varbit_",
+        "bit varying", "varbit", 1562, 1563, -1, "Vix", slots_size("digits"), _conversions, ("varbit",), binary=_BINARY,
+        io_prefix="varbit_",
         modifier=LengthModifier(MAX_BITS, None, lambda value, length: Bits(value.digits[:length])), is_preferred=True,
     ),
 )  # fmt: skip

@@ -3,9 +3,13 @@
 from functools import total_ordering
 from typing import Any, Final
 
+from exdbsql.schema.base.size_limits import OBJECT_BYTES
 from exdbsql.schema.base.word_characters import word_pattern
 from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
 from exdbsql.schema.types.text_types import text_conversions
+from exdbsql.schema.types.value_size import (
+    text_size,
+)
 from exdbsql.schema.values.conversion import Conversions
 from exdbsql.schema.values.typed_value import TypedValue
 
@@ -62,6 +66,10 @@ class Citext(TypedValue):
         return hash(self.key)
 
 
+def _size(value: Citext) -> int:
+    return OBJECT_BYTES + text_size(value.text) + (0 if value.key == value.text else text_size(value.key))
+
+
 def _coerce(value: Any) -> Citext | None:
     return value if value is None or isinstance(value, Citext) else Citext(_as_text(value))
 
@@ -72,7 +80,7 @@ _BINARY: Final = BinaryForm(
 )
 TYPES: Final = (
     TypeDefinition(
-        "citext", "citext", 15000, 15001, -1, "Six", lambda _: _CONVERSIONS, ("citext",), binary=_BINARY,
+        "citext", "citext", 15000, 15001, -1, "Six", _size, lambda _: _CONVERSIONS, ("citext",), binary=_BINARY,
         collation_oid=100,
     ),
 )  # fmt: skip

@@ -7,6 +7,9 @@ from exdbsql.extensions.ltree import lquery, ltxtquery
 from exdbsql.extensions.ltree.value import Ltree
 from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
 from exdbsql.schema.types.text_types import text_conversions
+from exdbsql.schema.types.value_size import (
+    slots_size,
+)
 from exdbsql.schema.values.conversion import Conversions
 from exdbsql.schema.values.typed_value import TypedValue
 
@@ -32,7 +35,8 @@ def _definition(name: str, oid: int, read: Callable[[str], Any]) -> TypeDefiniti
         return read(data[1:].decode(encoding))
 
     return TypeDefinition(
-        name, name, oid, oid + 1, -1, "Uix", lambda _: Conversions(None, None, coerce, coerce, str), (name,),
+        name, name, oid, oid + 1, -1, "Uix", slots_size("key" if name == "ltree" else "text"),
+        lambda _: Conversions(None, None, coerce, coerce, str), (name,),
         io_prefix=f"{name}_", binary=BinaryForm(encode, decode, has_text=True), has_order=name == "ltree",
     )  # fmt: skip
 

@@ -47,7 +47,7 @@ def _coerce(value: Any) -> Lsn | None:
 
 TYPES: Final = (
     TypeDefinition(
-        NAME, NAME, 3220, 3221, 8, "Udp", lambda _: Conversions(None, None, _coerce, _coerce, str), (NAME,),
+        NAME, NAME, 3220, 3221, 8, "Udp", 72, lambda _: Conversions(None, None, _coerce, _coerce, str), (NAME,),
         binary=BinaryForm(lambda value: _UINT64.pack(value.position), lambda data: Lsn(*_UINT64.unpack(data))),
         io_prefix="pg_lsn_",
     ),

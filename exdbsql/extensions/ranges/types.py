@@ -9,10 +9,14 @@ from typing import Any, Final
 from exdbsql.extensions.ranges.values import RANGES, Extent, Multirange, Range
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.preemption import give_way, preempted, yielding
+from exdbsql.schema.base.size_limits import OBJECT_BYTES
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.binary_numbers import NUMBER_FORMS
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.value_size import (
+    memory_size,
+)
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened
 
@@ -139,10 +143,16 @@ def _conversions(kind: type[Extent], parse: Any, t: Modifiers) -> Conversions:
     return Conversions(None, None, coerce, read, str)
 
 
+def _size(value: Range | Multirange) -> int:
+    if isinstance(value, Multirange):
+        return 2 * OBJECT_BYTES + sum(map(_size, value.parts))
+    return OBJECT_BYTES + sum(OBJECT_BYTES + memory_size(cut[1]) for cut in (value.start, value.end) if len(cut) > 1)
+
+
 def _definition(kind: type[Extent], subtype: str, family: str, parse: Any, binary: BinaryForm) -> TypeDefinition:
     name, alignment = kind.name, "d" if kind.name.startswith(("int8", "ts", "time", "float8", "interval")) else "i"
     return TypeDefinition(
-        name, name, *_OIDS.get(name, (0, 0)), -1, f"R{alignment}x", partial(_conversions, kind, parse), (name,),
+        name, name, *_OIDS.get(name, (0, 0)), -1, f"R{alignment}x", _size, partial(_conversions, kind, parse), (name,),
         binary=binary, io_prefix=f"{family}_", subtype=subtype,
     )  # fmt: skip
 

@@ -4,6 +4,9 @@ from typing import Any, Final
 
 from exdbsql.schema.types.jsonpath_text import canonical_path
 from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
+from exdbsql.schema.types.value_size import (
+    slots_size,
+)
 from exdbsql.schema.values.conversion import Conversions, mismatch, unreadable
 from exdbsql.schema.values.json_text import check_text
 from exdbsql.schema.values.typed_value import CanonicalText
@@ -36,7 +39,7 @@ def _decode(data: bytes, encoding: str = "utf-8") -> CanonicalText | None:
 
 TYPES: Final = (
     TypeDefinition(
-        NAME, NAME, 4072, 4073, -1, "Uix", lambda _: Conversions(None, None, _coerce, _coerce, str), (NAME,),
-        io_prefix="jsonpath_", binary=BinaryForm(_encode, _decode, has_text=True), has_order=False,
+        NAME, NAME, 4072, 4073, -1, "Uix", slots_size("text"), lambda _: Conversions(None, None, _coerce, _coerce, str),
+        (NAME,), io_prefix="jsonpath_", binary=BinaryForm(_encode, _decode, has_text=True), has_order=False,
     ),
 )  # fmt: skip

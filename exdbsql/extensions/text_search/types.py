@@ -9,14 +9,21 @@ from exdbsql.extensions.text_search.query_syntax import parse_query
 from exdbsql.extensions.text_search.tsquery import TsQuery
 from exdbsql.extensions.text_search.tsvector import TsVector
 from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
+from exdbsql.schema.types.registry import BinaryForm, Size, TypeDefinition
+from exdbsql.schema.types.value_size import slots_size
 from exdbsql.schema.values.conversion import Conversions, mismatch
 
 _OID: Final = Struct("!I")
 
 
 def _definition(
-    name: str, oids: tuple[int, int], layout: str, value_class: type, parse: Callable[[Any], Any], binary: BinaryForm
+    name: str,
+    oids: tuple[int, int],
+    layout: str,
+    size: Size,
+    value_class: type,
+    parse: Callable[[Any], Any],
+    binary: BinaryForm,
 ) -> TypeDefinition:
     is_reference = issubclass(value_class, SearchObject)
 
@@ -29,13 +36,13 @@ def _definition(
 
     conversions = Conversions(None, None, coerce, parse, str)
     length = _OID.size if is_reference else -1
-    return TypeDefinition(name, name, *oids, length, layout, lambda _: conversions, (name,), binary=binary)
+    return TypeDefinition(name, name, *oids, length, layout, size, lambda _: conversions, (name,), binary=binary)
 
 
 def _reference(name: str, oids: tuple[int, int], value_class: type[SearchObject]) -> TypeDefinition:
     find = text_cache(64)(value_class.find)
     binary = BinaryForm(lambda value: _OID.pack(value.oid), lambda data: find(_OID.unpack(data)[0]))
-    return _definition(name, oids, "Nip", value_class, find, binary)
+    return _definition(name, oids, "Nip", 0, value_class, find, binary)
 
 
 TYPES: Final = (
@@ -43,6 +50,7 @@ TYPES: Final = (
         "tsvector",
         (3614, 3643),
         "Uix",
+        slots_size("words", "places"),
         TsVector,
         TsVector.parse,
         BinaryForm(TsVector.to_bytes, TsVector.from_bytes, has_text=True),
@@ -51,6 +59,7 @@ TYPES: Final = (
         "tsquery",
         (3615, 3645),
         "Uip",
+        slots_size("nodes"),
         TsQuery,
         parse_query,
         BinaryForm(TsQuery.to_bytes, TsQuery.from_bytes, has_text=True),

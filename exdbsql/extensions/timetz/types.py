@@ -141,7 +141,7 @@ def _decode(data: bytes) -> TimeTz:
 
 TYPES: Final = (
     TypeDefinition(
-        NAME, "timetz", 1266, 1270, 12, "Ddp", _conversions, ("timetz",), io_prefix="timetz_", accepts=(time,),
+        NAME, "timetz", 1266, 1270, 12, "Ddp", 112, _conversions, ("timetz",), io_prefix="timetz_", accepts=(time,),
         binary=BinaryForm(lambda value: _LAYOUT.pack(value.microseconds, -value.seconds_east), _decode),
     ),
 )  # fmt: skip

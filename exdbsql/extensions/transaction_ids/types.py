@@ -6,6 +6,9 @@ from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.schema.types.registry import BinaryForm, TypeDefinition
+from exdbsql.schema.types.value_size import (
+    slots_size,
+)
 from exdbsql.schema.values.conversion import Conversions, mismatch, unreadable
 from exdbsql.schema.values.typed_value import CanonicalText
 
@@ -47,7 +50,8 @@ def _definition(name: str, oid: int, array_oid: int) -> TypeDefinition:
         return coerce(snapshot_text(xmin, xmax, struct.unpack(f"!{count}Q", data[_HEAD.size :])))
 
     return TypeDefinition(
-        name, name, oid, array_oid, -1, "Udx", lambda _: Conversions(None, None, coerce, coerce, str), (name,),
+        name, name, oid, array_oid, -1, "Udx", slots_size("text"),
+        lambda _: Conversions(None, None, coerce, coerce, str), (name,),
         binary=BinaryForm(_encode, decode), io_prefix=f"{name}_", has_order=False,
     )  # fmt: skip
 

@@ -24,6 +24,9 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.registry import ArrowForm, BinaryForm, LengthModifier, Modifiers, TypeDefinition
+from exdbsql.schema.types.value_size import (
+    slots_size,
+)
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened, unreadable
 from exdbsql.schema.values.float_digits import double_for_real
@@ -152,8 +155,9 @@ def _conversions(kind: type[AnyVector], t: Modifiers) -> Conversions:
 
 
 def _definition(kind: type[Dense] | type[SparseVector], oid: int) -> TypeDefinition:
+    size = slots_size("data", "index_data") if kind is SparseVector else slots_size("data")
     return TypeDefinition(
-        kind.NAME, kind.NAME, oid, oid + 1, -1, "Uie", partial(_conversions, kind), (kind.NAME,),
+        kind.NAME, kind.NAME, oid, oid + 1, -1, "Uie", size, partial(_conversions, kind), (kind.NAME,),
         binary=BinaryForm(kind.to_bytes, kind.from_bytes), io_prefix=f"{kind.NAME}_",
         modifier=LengthModifier(kind.MAX_DIMENSIONS), accepts=(list, tuple, Array),
         arrow=None if kind is SparseVector else ArrowForm(lambda arrow: arrow.list_(arrow.float32()), list),

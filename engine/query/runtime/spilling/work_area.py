@@ -1,15 +1,19 @@
 """The memory that one operator may use, and the measurement of its rows."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from datetime import date, datetime
 from decimal import Decimal
 from itertools import chain, islice, zip_longest
 from pathlib import Path
+from sys import getsizeof
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.preemption import give_way, preempted
-from exdbsql.schema.types.value_size import memory_size
+from exdbsql.schema.types.value_size import (
+    FIXED_BYTES,
+    INTEGER_BYTES,
+    memory_size,
+)
 
 FEW_ROWS: Final = 8
 """Fewer rows are not measured, and never spill."""
@@ -18,7 +22,7 @@ _CHUNK_ROWS: Final = 128
 _CHUNKS_PER_AREA: Final = 16
 _AREAS_PER_STATEMENT: Final = 8
 _OBJECT_BYTES: Final = 56
-_FIXED_BYTES: Final[dict[type, int]] = {bool: 8, int: 40, float: 32, date: 40, datetime: 56, Decimal: 112}
+_FIXED_BYTES: Final[dict[type, int]] = {**FIXED_BYTES, int: INTEGER_BYTES}
 
 Chunk = tuple[list[Any], int]
 """Some rows and their estimated bytes."""
@@ -75,9 +79,11 @@ def estimated_bytes(values: Sequence[Any]) -> int:
         return 8 * len(values)
     kind = kinds.pop() if len(kinds) == 1 else object
     if kind in _FIXED_BYTES:
-        return _FIXED_BYTES[kind] * len(values)
+        return (8 + _FIXED_BYTES[kind]) * len(values)
+    if kind is Decimal:
+        return 8 * len(values) + sum(map(getsizeof, values))
     if kind is tuple:
         return _OBJECT_BYTES * len(values) + sum(map(estimated_bytes, zip_longest(*filter(None, values))))
-    if kind is str or kind is bytes:
+    if kind is bytes or (kind is str and all(map(str.isascii, filter(None, values)))):
         return _OBJECT_BYTES * len(values) + sum(map(len, filter(None, values)))
     return memory_size(list(values))
