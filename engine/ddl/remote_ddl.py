@@ -73,6 +73,7 @@ def _check_unchanged(txn: Transaction, overlay: Overlay) -> None:
         new in txn.by_table or (store in txn.origins and key_change(old, new)) for old, new, _ in steps
     ):
         raise constraints.missing_table_conflict(store.name)
+    txn.check_stale_keys(store)
     for batch in batches_of(overlay.writes):
         seen = dict(zip(batch, store.get_many(batch, txn.snapshot), strict=True))
         for old, new, change in steps:

@@ -33,14 +33,16 @@ class Keeper(Protocol):
 class SnapshotRegistry:
     """The open snapshots: `holders` maps each to its floor. `holders[x] = floor` registers, `del` ends.
 
-    The holders in `moving` may read any version from their floor on.
+    The holders in `moving` may read any version from their floor on. No holder needs a version before
+    `least_floor`, which passes the floors of idle transactions (:mod:`exdbsql.engine.txn.idle_snapshots`).
     """
 
-    __slots__ = ("_kept", "holders", "moving")
+    __slots__ = ("_kept", "holders", "least_floor", "moving")
 
     def __init__(self) -> None:
         self.holders: dict[SnapshotHolder, int] = {}
         self.moving: set[SnapshotHolder] = set()
+        self.least_floor = 0
         self._kept: dict[tuple[ref[Keeper], int], None] = {}
 
     def __len__(self) -> int:
@@ -50,6 +52,10 @@ class SnapshotRegistry:
         """Preserve a version until a registered holder ends. The version must be preserved at the time of the call."""
         self._kept_versions()
         self._kept[ref(holder), version] = None
+
+    def keeps(self, version: int) -> bool:
+        """Whether `keep` preserves this version or an older one."""
+        return bool(self._kept) and any(kept <= version for kept in self._kept_versions())
 
     def _kept_versions(self) -> list[int]:
         """Call this after reading `holders`: a holder keeps its version before it moves to a newer one."""
@@ -65,7 +71,7 @@ class SnapshotRegistry:
         """A version that no open snapshot is older than; None if none is open."""
         while self.holders:
             try:
-                floor = next(iter(self.holders.values()))
+                floor = max(next(iter(self.holders.values())), self.least_floor)
             except (StopIteration, RuntimeError):  # another thread ended or registered between the two calls
                 continue
             return min([floor, *self._kept_versions()]) if self._kept else floor

@@ -159,6 +159,8 @@ def check_commit(
         if store.dropped or store.renamed_at > snapshot:
             raise constraints.missing_table_conflict(store.name)
         if store.changed_at > snapshot:
+            if transaction.released is not None:
+                transaction.check_stale_keys(store)
             check_first_committer(store, writes, snapshot)
         if store.deferrable_keys or (not is_proven and (store.changed_at > snapshot or not has_one_snapshot)):
             violation = constraints.newest_violation(store, writes)

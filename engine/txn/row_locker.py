@@ -32,6 +32,10 @@ class RowLocker(Protocol):
     def ordered(self) -> "OrderedSource | None":
         """The session's source of ordered sequence values, or None if it uses the node's blocks."""
 
+    @property
+    def is_idle(self) -> bool:
+        """Whether the session is between statements, and has no queued lock. Any thread may ask."""
+
     def lock(self, needs: Sequence[Need], waits: bool = True) -> bool:
         """Take locks in one request. Without `waits`, return False if one is busy; earlier ones may stay."""
 

@@ -78,6 +78,19 @@ class StartTimes(Protocol):
     def transaction(self) -> datetime: ...
 
 
+class Released:
+    """What replaces the row versions of a released snapshot (:mod:`exdbsql.engine.txn.idle_snapshots`).
+
+    Attributes:
+        version: the changes up to this version may have been pruned.
+        stale: by table, the written keys that those changes include.
+    """
+
+    def __init__(self) -> None:
+        self.version = -1
+        self.stale: dict[TableStore, dict[Key, None]] = {}
+
+
 class Transaction(Reads):
     """A transaction, created by ``Database.begin``.
 
@@ -116,6 +129,8 @@ class Transaction(Reads):
         defers_key_change: whether a row that still references a removed value may be due to an UPDATE under a deferred
             NO ACTION. Running the transaction again would not remove that row.
         keeps_versions: whether a running statement still reads an earlier snapshot.
+        released: None unless pruning may have passed its snapshot.
+        is_aborted: whether it has failed without a savepoint, and so can only roll back.
         statement_start: what a routine that is not volatile must read, or None if no running statement writes.
         deferred_events: the events of deferred triggers, or None.
         descriptors: the open large objects by number, or None. They may read earlier snapshots.
@@ -134,7 +149,7 @@ class Transaction(Reads):
     former: "Transaction | None" = None
     temporary_before: PrivateCatalog | None = None
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
-    began_during_ddl = keeps_versions = shares_snapshot = False
+    began_during_ddl = keeps_versions = shares_snapshot = is_aborted = False
     emptied: frozenset[TableStore] = frozenset()
     read_at: Mapping[int, int] = MappingProxyType({})
     origins: Mapping[TableStore, Origins] = MappingProxyType({})
@@ -173,6 +188,7 @@ class Transaction(Reads):
         self.newer_rows: dict[tuple[TableStore, Key], Row | None] | None = None
         self.deferred_events: DeferredEvents | None = None
         self.journal: Journal | None = None
+        self.released: Released | None = None
 
     def __repr__(self) -> str:
         state = "open" if self.is_open else "ended"
@@ -292,6 +308,7 @@ class Transaction(Reads):
     def rollback_to(self, mark: Savepoint) -> None:
         """Undo all changes since `mark`, which stays valid."""
         deferral, position, catalog, temporary, emptied, deferred_events = mark
+        self.await_release()
         self.open_journal().undo_to(position)
         self.deferral, self.deferred_events = deferral, deferred_events
         if self.catalog is not catalog:
@@ -485,8 +502,7 @@ class Transaction(Reads):
                 unlocked unique value of it taken, or its table altered.
         """
         database = self._database
-        snapshot = self.snapshot
-        if database.head[0] == snapshot:
+        if database.head[0] == self.snapshot:
             return
         if self.takes_locks:
             self.locker.settle()  # The checks of queued locks compare with the present snapshot.
@@ -494,13 +510,30 @@ class Transaction(Reads):
             self.move_snapshot()
             return
         with database.commit_lock:  # no commit may slip in between the check and the new snapshot
-            if self.catalog is not None or self.emptied:
-                copied = (*(() if self.catalog is None else self.catalog.origins), *self.replaced_tables())
-                if any(origin.dropped or origin.changed_at > snapshot for origin in copied):
-                    return
-            for overlay in self.by_table.values():
-                self.check_writes(overlay)
-            self.move_snapshot()
+            if self.may_move():
+                self.move_snapshot()
+
+    def may_move(self) -> bool:
+        """Make the checks of `refresh`. The caller holds the commit lock."""
+        if self.catalog is not None or self.emptied:
+            copied = (*(() if self.catalog is None else self.catalog.origins), *self.replaced_tables())
+            if any(origin.dropped or origin.changed_at > self.snapshot for origin in copied):
+                return False
+        for overlay in self.by_table.values():
+            self.check_writes(overlay)
+        return True
+
+    def await_release(self) -> None:
+        """Wait for a thread that may be reading the writes, to release the snapshot."""
+        if self.released is not None and (self.has_writes or self.emptied):
+            with self._database.commit_lock:
+                pass
+
+    def check_stale_keys(self, store: TableStore) -> None:
+        """Raise ConflictError if the pruned versions of a table included a change of a written row."""
+        for key in () if self.released is None else self.released.stale.get(store, ()):
+            if key in self.by_table[store].writes and not self._has_read_newest(store, key):
+                raise constraints.write_conflict(store, key, store.winner_of(key))
 
     def check_writes(self, overlay: Overlay, allows_rename: bool = False) -> None:
         """Raise the ConflictError of `refresh` for one table. The caller holds the commit lock."""
@@ -508,11 +541,13 @@ class Transaction(Reads):
         if (store.dropped or (store.renamed_at > snapshot and not allows_rename)) and overlay.writes:
             raise constraints.missing_table_conflict(store.name)
         if store.changed_at > snapshot:
+            if self.released is not None:
+                self.check_stale_keys(store)
             for key in changed_among(store, snapshot, overlay.writes):
                 if not self._has_read_newest(store, key):
                     raise constraints.write_conflict(store, key, None)
             if store.checked_indexes and (  # locked values are left to the commit
-                self.catalog or (not self.takes_locks and constraints.may_collide(overlay, snapshot))
+                self.catalog or (not self.takes_locks and (self.released or constraints.may_collide(overlay, snapshot)))
             ):
                 constraints.check_still_unique(overlay, self.deferral.deferred_of(store))
 
@@ -521,7 +556,7 @@ class Transaction(Reads):
 
     def move_snapshot(self) -> None:
         """Take the newest snapshot. The caller has checked the writes."""
-        snapshots, self.newer_rows = self._database.snapshots, None
+        snapshots, self.newer_rows, self.released = self._database.snapshots, None, None
         if self.has_one_snapshot:
             self.has_one_snapshot, self.first_snapshot = False, self.snapshot
         if not (self.keeps_versions or self.descriptors):

@@ -68,6 +68,11 @@ class StatementLocks(LockOwner):
         self._queue: list[_Queued] = []
         self._has_left_locks = False
 
+    @property
+    def is_idle(self) -> bool:
+        """Whether the session is between statements, and has no queued lock. Any thread may ask."""
+        return not (self._running.started or self._running.thread or self._queue)
+
     def lock(self, needs: Iterable[Need], waits: bool = True) -> bool:
         """Take locks with one call of each lock table. Without `waits`, return False if one is busy; others may stay."""
         if self._queue:

@@ -122,7 +122,20 @@ class Committer:
             fire = partial(self._locks.run_routines, partial(fire_deferred, at_commit=at_commit), transaction)
             self._guard.in_callers_context(self._guard.running.run, fire)
 
+    def _replace_released_snapshot(self, transaction: Transaction) -> None:
+        """Deferred triggers and the locks of a commit read rows, for which the old snapshot may lack the versions."""
+        if transaction.catalog is not None or transaction.emptied:
+            transaction.await_release()
+            return
+        try:
+            refresh(self._block, transaction)
+        except ConflictError:  # The commit makes the same checks, but reports a taken value as a violation.
+            if transaction.deferred_events is not None:
+                raise
+
     def _commit_any(self, transaction: Transaction) -> None:
+        if transaction.released is not None:
+            self._replace_released_snapshot(transaction)
         if transaction.deferred_events is not None:
             self.fire_deferred(transaction)
         if transaction.catalog is None:

@@ -302,6 +302,8 @@ class TransactionBlock:
         if self.autocommitting and self.transaction is not None:
             self.rollback()
         self.failed = self.is_open
+        if self.transaction is not None and not (self._savepoints or self.locks.in_routine):
+            self.transaction.is_aborted = True
         if self.locks.active:
             self.locks.rollback_to(self._savepoints[-1].locks if self._savepoints else NO_LOCKS)
             if not self._savepoints:
