@@ -10,6 +10,7 @@ from itertools import islice
 from operator import itemgetter
 from typing import Any, Final
 
+from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.mvcc.generated_code import define_cached
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.base.size_limits import OBJECT_BYTES, POINTER_BYTES
@@ -77,7 +78,8 @@ def refuse_growth(limit: int, used: int, wanted: int) -> OperationalError:
         f"out of memory: the database holds about {used} bytes and this transaction needs about {wanted} more, "
         f"which exceeds the limit of {limit}",
         sqlstate=OUT_OF_MEMORY,
-        hint="Delete rows, or raise db_segment_size or the node's memory.",
+        hint="Delete rows, or raise db_segment_size or the node's memory."
+        + ("" if HAS_ROCKSDB else " With the package rocksdict, a durable database moves tables to disk."),
     )
 
 

@@ -46,6 +46,7 @@ def fill(sql, table, count):
         sql(f"INSERT INTO {table} SELECT i, i % 7, md5(i::text) FROM generate_series({first}, {first + 499}) i")
 
 
+@pytest.mark.rocksdb
 def test_the_largest_table_moves_and_grows_beyond_the_limit(database, sql):
     for table, count in (("small", 500), ("large", 15_000)):
         sql(f"CREATE TABLE {table} (id int PRIMARY KEY, n int, note text UNIQUE)")

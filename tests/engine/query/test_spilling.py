@@ -132,6 +132,7 @@ def test_cached_plans_spill_after_a_move_and_keep_their_results(files, has_own_w
             files.clear()
 
 
+@pytest.mark.rocksdb
 def test_a_spilled_write_buffer_is_read_in_batches(files, tmp_path):
     with tables(400) as (con, _, database):
         change = "INSERT INTO t SELECT -id, g, a, f, s || '-' FROM h"
