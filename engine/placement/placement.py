@@ -81,6 +81,8 @@ class Placement:
             require_rocksdb("storage = disk")
         self.spill_bytes = self.settings.spill_bytes(database.memory_limit)
         self.rows_until_review = 0
+        self._rows_left = 0
+        """The rest of a countdown that DDL on empty tables has cut short."""
         self.moves: dict[TableStore, Move] = {}
         self._stepping = new_lock()
         self._sizes: dict[int, tuple[int, int]] = {}
@@ -150,30 +152,42 @@ class Placement:
     def review(self, changes: Sequence[tuple[TableStore, Writes]] = ()) -> None:
         """Make room for a commit that has not changed anything yet."""
         self.place(store for store, _ in changes if store.definition.id in SYSTEM_TABLES)  # No DDL places them.
-        self.rows_until_review = REVIEW_ROWS
+        rows_left, self._rows_left, self.rows_until_review = self._rows_left, 0, REVIEW_ROWS
         if (budget := self.budget) is None:
             return
-        sizes = self._sizes_after(changes, budget)
+        sizes = self._sizes_after(changes, budget, rows_left)
         for store in self._surplus(sizes, budget * _OVERRUN):
             self._try_now(store)
         if self._surplus({store: size for store, size in sizes.items() if not store.is_on_disk}, budget):
             self._start_mover()
 
     @advisory("review the sizes of the tables", dict)
-    def _sizes_after(self, changes: Sequence[tuple[TableStore, Writes]], budget: int) -> dict[TableStore, int]:
-        """Return the sizes in memory after a commit. Wide rows bring the next review forward."""
-        sizes = self._in_memory()
+    def _sizes_after(
+        self, changes: Sequence[tuple[TableStore, Writes]], budget: int, rows_left: int
+    ) -> dict[TableStore, int]:
+        """Return the sizes in memory after a commit. Wide rows bring the next review forward.
+
+        A commit that fits in `rows_left` resumes that countdown, and gets only the sizes of its own tables. Otherwise
+        each insert of a migration would visit all tables.
+        """
+        sizes = {}
         for store, writes in changes:
             if not store.is_on_disk:
-                sizes[store] = (sizes.get(store) or bytes_in_memory(store)) + added_bytes(store, writes)
+                sizes[store] = bytes_in_memory(store) + added_bytes(store, writes)
                 row_bytes = 1 + sizes[store] // (store.count() + len(writes) + 1)
                 self.rows_until_review = min(self.rows_until_review, budget // 16 // row_bytes)
+        rows_left = min(rows_left, self.rows_until_review) - sum(len(writes) for _, writes in changes)
+        if rows_left <= 0:
+            return self._in_memory() | sizes
+        self.rows_until_review = rows_left
         return sizes
 
     def place(self, stores: Iterable[TableStore]) -> None:
         """Follow the options of tables that were just created or altered."""
-        self.rows_until_review = 0
+        self._rows_left, self.rows_until_review = max(self._rows_left, self.rows_until_review), 0
         for store in stores:
+            if store.count():
+                self._rows_left = 0
             if store.is_on_disk:  # its predecessor, whose dots it has, may have been in memory
                 with suppress(DiskError):
                     move_dots(store.distributed, self._database.disk)

@@ -61,6 +61,21 @@ def test_the_largest_table_moves_and_grows_beyond_the_limit(database, sql):
     assert (after.cache_hits - before.cache_hits, after.cache_misses - before.cache_misses) == (2, 1)
 
 
+@pytest.mark.rocksdb
+def test_the_first_rows_of_new_tables_are_reviewed_with_all_tables_only_if_they_are_wide(database, sql, monkeypatch):
+    def migrate(names, width):
+        for name in names:
+            sql(f"CREATE TABLE {name} (note text)")
+            sql(f"INSERT INTO {name} VALUES (repeat('x', {width}))")
+
+    visits, stores = [], Engine.stores
+    monkeypatch.setattr(Engine, "stores", lambda engine: visits.append(engine) or stores(engine))
+    migrate("abcd", 10)
+    assert visits.count(database.engine) == 1
+    migrate("efgh", 400_000)
+    assert list(places(database).values()).count("disk") == 2
+
+
 def test_a_table_that_must_stay_in_memory_meets_the_limit(database, sql):
     sql("CREATE TABLE t (id int, n int, note text) WITH (storage = memory)")
     with pytest.raises(exdbsql.OperationalError) as caught:
