@@ -85,6 +85,7 @@ def test_a_stored_database_over_its_limit_opens_and_shrinks(tmp_path):
         con.execute("INSERT INTO t VALUES (1)")
 
 
+@pytest.mark.rocksdb
 def test_a_stored_database_over_its_limit_grows_on_disk(tmp_path):
     schema = exdbsql.load_dictionary("CREATE TABLE t (id integer PRIMARY KEY, v jsonb)")
     with open_durable("stored", schema, None, tmp_path, None, True) as db:

@@ -167,6 +167,7 @@ def test_discarded_objects_are_saved(database, tmp_path):
 
 
 @pytest.mark.parametrize("options", [{"db_segment_size": 4 << 20}, {"storage": "disk"}])
+@pytest.mark.rocksdb
 def test_pages_move_to_disk(tmp_path, monkeypatch, options):
     monkeypatch.setattr("exdbsql.api._runtime", None)
     exdbsql.init_runtime(is_disk=True)

@@ -262,6 +262,7 @@ def test_early_data_exceeds_the_limit_below_feature_level_3(tmp_path, monkeypatc
         assert not parts
 
 
+@pytest.mark.rocksdb
 def test_a_short_entry_that_finishes_a_move_keeps_the_heartbeats(tmp_path, monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(budget=100_000))
     monkeypatch.setattr(Placement, "_move_all", lambda _: None)  # The thread makes no progress.

@@ -139,6 +139,7 @@ def test_roles_and_privileges(bench):
     assert "staff=r/exdb" in bench.written()
 
 
+@pytest.mark.rocksdb
 def test_the_long_list_of_tables_has_place_and_size(bench):
     bench.run("CREATE TABLE events WITH (storage = disk) AS SELECT repeat('x', 1000) FROM generate_series(1, 20);")
     bench.written()
