@@ -28,7 +28,7 @@ CLIENTS = 3
 TRANSACTIONS = {"Select-only": 600, "TPC-B": 60}
 """The transactions of each pgbench client in a round."""
 EMBEDDED = ("BEGIN, two updates by key, COMMIT", "TPC-C-style mix of five transactions")
-TABLES = 100
+TABLES = 600
 BATCHES = 20
 DISK_ROWS = 50_000
 
@@ -42,7 +42,7 @@ def program(source: Path, code: str) -> list[str]:
 
 def serve(stack: ExitStack, source: Path, nodes: int = 1, flush: bool = False) -> list[str]:
     command_line = program(source, "from exdbsql.shell.cli import main; main()")
-    return stack.enter_context(exdbsql_nodes(nodes, flush, program=command_line))
+    return stack.enter_context(exdbsql_nodes(nodes, flush, program=command_line, memory="2GB"))
 
 
 def connect(stack: ExitStack, source: Path, flush: bool = False) -> psycopg.Connection:
@@ -98,29 +98,11 @@ def embedded(stack: ExitStack, source: Path) -> dict[str, Rounds]:
     return {f"Embedded: {name}": map(run, repeat(name)) for name in EMBEDDED}
 
 
-def migration_script(name: str) -> list[str]:
-    """Like a migration tool, this reads the catalogs between its changes."""
-    return [
-        "BEGIN",
-        *ddl.migration(name),
-        f"INSERT INTO {name} (name) SELECT g::text FROM generate_series(1, 20) g",
-        "COMMIT",
-        "BEGIN",
-        "SELECT relname FROM pg_class WHERE relkind = 'r' AND pg_table_is_visible(oid)",
-        f"ALTER TABLE {name} ALTER amount TYPE bigint",
-        f"ALTER TABLE {name} ADD UNIQUE (name)",
-        f"SELECT conname FROM pg_constraint c JOIN pg_class t ON t.oid = c.conrelid WHERE t.relname = '{name}'",
-        f"ALTER TABLE {name} RENAME name TO title",
-        f"ALTER TABLE {name} DROP parent",
-        "COMMIT",
-        f"DROP TABLE {name}",
-    ]
-
-
 def migration(stack: ExitStack, source: Path) -> dict[str, Rounds]:
-    connection = connect(stack, source)
+    connection = connect(stack, source, flush=True)
     ddl.grow(connection, 0, TABLES)
-    return {f"A migration among {TABLES} tables": timed(connection, (migration_script(f"m{n}") for n in count()))}
+    scripts = ([*ddl.migration(f"m{n}"), f"INSERT INTO m{n} (name) VALUES ('a')"] for n in range(TABLES // 4))
+    return {f"A migration among {TABLES} tables": timed(connection, scripts)}
 
 
 def first_runs(stack: ExitStack, source: Path) -> dict[str, Rounds]:

@@ -87,6 +87,7 @@ def exdbsql_nodes(
     cluster: bool = False,
     network: DelayedNetwork | None = None,
     program: Sequence[str] = ("-m", "exdbsql"),
+    memory: str = "",
 ) -> Iterator[list[str]]:
     """Run `exdbsql serve` with the default settings, in memory or on disk. The leader's URL comes last.
 
@@ -95,6 +96,7 @@ def exdbsql_nodes(
         cluster: whether a single node is a cluster of one instead of a standalone server.
         network: carries the messages between the nodes.
         program: the arguments with which Python runs exdbsql's command line.
+        memory: the memory limit of each node, if any.
     """
     ports = free_ports(3 * count)
     bound = dialed = ports[count : 2 * count]
@@ -116,7 +118,8 @@ def exdbsql_nodes(
             section = f'[cluster]\nnodeId = {node}\nnodes = [{members}]\nlisten = "127.0.0.1:{bound[node]}"\n'
             config.write_text(
                 f'[database]\nname = "bench"\nschema = "empty.sql"\nis_disk = {str(flush).lower()}\n'
-                f'state_dir = "state{node}"\n[sql]\nlisten = "127.0.0.1:{ports[node]}"\n{security}'
+                + (memory and f'memory = "{memory}"\n')
+                + f'state_dir = "state{node}"\n[sql]\nlisten = "127.0.0.1:{ports[node]}"\n{security}'
                 + (section if cluster or count > 1 else "")
             )
             command = [sys.executable, *program, "serve", "-c", str(config)]
