@@ -17,7 +17,7 @@ from exdbsql.replication.ranges.sizes import RangedSequence, ranged_sequences
 from exdbsql.replication.ranges.stock import Stock, stock_from_wire
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.model.table import REPLICATED, Sequence
 from exdbsql.schema.types import codec
 
 _LARGEST_BATCH: Final = 16_384
@@ -57,7 +57,8 @@ class OwnRanges:
         self._engine, self._disk, self._cluster, self._on_batch = engine, disk, cluster, on_batch
         self._is_site = is_site
         self._lock = new_lock()
-        self._ranged: tuple[Dictionary | None, dict[int, RangedSequence]] = (None, {})
+        self._ranged: tuple[Dictionary, set[str], dict[int, RangedSequence]] = (Dictionary(), set(), {})
+        """A dictionary, the names of its node-local tables, and its sequences with ranges."""
         self._saved, is_copy = ([], False) if disk is None else disk.read()
         self._stocks = {sequence_id: stock_from_wire(wire) for sequence_id, wire in self._saved}
         if is_copy:  # The original may have given out more values, and the cluster may be out of reach.
@@ -67,10 +68,14 @@ class OwnRanges:
     @property
     def ranged(self) -> dict[int, RangedSequence]:
         """The committed sequences that have ranges, by ID."""
-        known, dictionary = self._ranged, self._engine.dictionary
-        if known[0] is not dictionary:
-            known = self._ranged = dictionary, ranged_sequences(dictionary)
-        return known[1]
+        (known, local, ranged), dictionary = self._ranged, self._engine.dictionary
+        if known is not dictionary:
+            tables = dictionary.tables
+            names = (*local, *known.tables.changed_keys(tables))
+            local = {name for name in names if name in tables and tables[name].kind is not REPLICATED}
+            ranged = ranged_sequences(dictionary) if local else {}
+            self._ranged = dictionary, local, ranged
+        return ranged
 
     def next(self, sequence: Sequence) -> int | None:
         """The next value, or None if this node has none."""

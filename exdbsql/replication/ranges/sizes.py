@@ -80,7 +80,7 @@ def _rounded(number: int) -> int:
 
 def ranged_sequences(dictionary: Dictionary) -> dict[int, RangedSequence]:
     """The sequences with ranges, by ID. A sequence with too few values to divide keeps its blocks."""
-    if not dictionary.sequences or all(table.kind is REPLICATED for table in dictionary.tables.values()):
+    if not dictionary.sequences:
         return {}
     uses: defaultdict[Sequence, list[tuple[Table, Column]]] = defaultdict(list)
     for sequence, table, column in _uses(dictionary):
