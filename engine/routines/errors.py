@@ -83,9 +83,12 @@ class Protected:
         return self
 
     def __exit__(self, kind: object, problem: BaseException | None, traceback: TracebackType | None) -> bool:
-        if self._txn is not None:
-            self._host.end_subtransaction(self._txn, self._mark, undo=problem is not None)
-        if problem is None or traceback is None or (error := self._host.caught(problem)) is None:
+        try:
+            error = None if problem is None else self._host.caught(problem)  # before SET ROLE is undone
+        finally:
+            if self._txn is not None:
+                self._host.end_subtransaction(self._txn, self._mark, undo=problem is not None)
+        if error is None or traceback is None:
             return False
         for position, handler in enumerate(self._handlers):
             if any(matches(condition, error.sqlstate) for condition in handler.conditions):

@@ -11,10 +11,10 @@ from exdbsql.engine.query.filters.predicates import local_predicate, row_filter
 from exdbsql.engine.query.filters.stored_text import to_stored
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, ProgrammingError
-from exdbsql.schema.model.partition_tree import leaves_of
+from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.row_security import require_unrestricted
 from exdbsql.schema.model.search_path import Names
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.table import Table, TableKind
 
 
 class ExchangeTables:
@@ -28,13 +28,10 @@ class ExchangeTables:
         self._session = session
         self._dictionary = dictionary = session.engine.dictionary
         self._visible = Names(dictionary, session.names.path)
+        self._partitioned: list[str] = []
         if tables is None:
             own = sorted(filter(self._visible.in_database, dictionary.tables), key=lambda n: dictionary.tables[n].id)
-            self.names = [
-                name
-                for name in own
-                if dictionary.tables[name].kind is TableKind.DISTRIBUTED and not dictionary.tables[name].partition_key
-            ]
+            self.names = self._leaves([t for t in map(dictionary.table, own) if t.kind is TableKind.DISTRIBUTED])
         else:
             self.names = [name for table in tables for name in self._stored_names(table)]
         self._where = dict.fromkeys(self.names, where) if isinstance(where, str) else {}
@@ -45,8 +42,13 @@ class ExchangeTables:
 
     def _stored_names(self, table: str) -> list[str]:
         name = self._visible.loosely(table, table.split(".", 1))
-        leaves = leaves_of(self._dictionary, self._dictionary.tables[name]) if name in self._dictionary.tables else ()
-        return [leaf.name for leaf in leaves] or [name]
+        tree = subtree_of(self._dictionary, self._dictionary.tables[name]) if name in self._dictionary.tables else ()
+        return self._leaves(tree) or [name]
+
+    def _leaves(self, tables: Sequence[Table]) -> list[str]:
+        """The names of the tables that store rows. It records the others, whose policies count too."""
+        self._partitioned += [one.name for one in tables if one.partition_key]
+        return [one.name for one in tables if not one.partition_key]
 
     def _add_condition(self, table: str, name: str, condition: str) -> None:
         if name not in self.names:
@@ -68,6 +70,7 @@ class ExchangeTables:
         for name in self.names:
             for privilege in (*privileges, "SELECT") if name in self._where else privileges:
                 self._session.require_privilege(self._dictionary.table(name), privilege)
+        for name in (*self._partitioned, *self.names):
             require_unrestricted(self._dictionary, name, self._session.settings.current_user, "exchanging rows")
 
     def filters(self) -> dict[str, str]:

@@ -10,11 +10,11 @@ from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.rebase import follow
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, stored_name, temporary_name
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
 from exdbsql.schema.model.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.row_security import may_read_all_rows
+from exdbsql.schema.model.row_security import may_see_reported_rows
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 
@@ -128,15 +128,18 @@ def _has_other_rights(old: Dictionary, new: Dictionary) -> bool:
     return old.access is not new.access or old.policies is not new.policies
 
 
-def redact_values(error: Error, dictionary: Dictionary, user: str) -> None:
+def redact_values(error: Error, dictionary: Dictionary, database: str, user: str) -> None:
     """Remove keys and rows from an error about a table of which `user` may not read all rows."""
     if not isinstance(error, (IntegrityError, ConflictError)) or error.table is None or error.is_raised:
         return
     name = error.table
+    if error.schema:  # An earlier redaction has split the stored name.
+        name = temporary_name(name) if error.schema == TEMPORARY_SCHEMA else stored_name(database, error.schema, name)
     table = dictionary.tables.get(name)
     if isinstance(error, IntegrityError) and table is not None and error.message.startswith("update or delete"):
-        name = next((key.parent for key in table.foreign_keys if key.name == error.constraint), name)
-    if may_read_all_rows(dictionary, name, user):
+        constraint = bare_name(error.constraint or "")
+        name = next((key.parent for key in table.foreign_keys if bare_name(key.name) == constraint), name)
+    if may_see_reported_rows(dictionary, name, user):
         return
     error.detail = None
     if isinstance(error, ConflictError) and error.key is not None:

@@ -24,7 +24,7 @@ from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.lock_modes import TableLocks
-from exdbsql.schema.errors import ConflictError, Error, InterfaceError
+from exdbsql.schema.errors import ConflictError, Error, IntegrityError, InterfaceError
 from exdbsql.session.forecast import Overrun
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.locking.coordination import SessionCoordination
@@ -392,6 +392,10 @@ class Pipeline:
                 starts_over = conflicts < _LOCKED_ATTEMPTS or planned.statement.calls_routines
                 if not starts_over:
                     locks.lost(transaction, conflict)
+            self._guard.redact(conflict)
+            raise
+        except IntegrityError as error:
+            self._guard.redact(error)
             raise
         finally:
             running.thread = BUSY

@@ -140,10 +140,13 @@ class SessionPlans:
             access.require(self._settings.current_user, ObjectKey("database", self.path.database), "TEMPORARY")
 
     def redact(self, error: Error) -> None:
-        """Remove from an error passwords and the row values that the current role may not read."""
+        """Remove from an error passwords and the row values that the current role may not read.
+
+        Call this before a rollback or the end of a routine restores another role. Each further call can only hide more.
+        """
         if error.statement and "password" in error.statement.lower():
             hide_passwords(error)
-        redact_values(error, self.catalog.dictionary, self._settings.current_user)
+        redact_values(error, self.catalog.dictionary, self.path.database, self._settings.current_user)
         if isinstance(error, IntegrityError) and not error.is_raised:
             error.schema = error.schema or (error.table and split_name(error.table)[1])
             error.table, error.constraint = (name and bare_name(name) for name in (error.table, error.constraint))

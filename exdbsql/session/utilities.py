@@ -27,7 +27,7 @@ from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Parameters, Shape
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.limits.concurrency_guard import ConcurrencyGuard, as_error
 from exdbsql.session.owner import SessionOwner
@@ -161,7 +161,9 @@ class Utilities:
             return run_utility(self._session, self._database, statement)
         except DefinitionsChanged:
             raise
-        except BaseException:
+        except BaseException as problem:
+            if isinstance(problem, Error):
+                self._guard.redact(problem)
             if not isinstance(statement, Commit):
                 self._timer.end(sql)
             self._block.fail()

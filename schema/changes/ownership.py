@@ -24,10 +24,19 @@ from exdbsql.schema.model.access import (
     schema_key,
 )
 from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
-from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AttachPartition, RenameTable, SetFiring
+from exdbsql.schema.model.ddl_actions import (
+    AddColumn,
+    AddConstraint,
+    AddIdentity,
+    AlterAction,
+    AttachPartition,
+    DropColumn,
+    RenameTable,
+    SetFiring,
+)
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.search_path import missing_schema
-from exdbsql.schema.model.table import ForeignKey
+from exdbsql.schema.model.table import ForeignKey, IndexDef, UniqueKey
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -52,7 +61,7 @@ def members_of(dictionary: "Dictionary", schemas: Iterable[str]) -> list[ObjectK
     )
 
 
-def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement) -> None:
+def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement, *, may_add_relations: bool = False) -> None:
     """Raise 42501 unless the statement's role may execute it. Objects that do not exist are left to the statement."""
     if isinstance(
         statement, ddl.RoutineStatement | ddl.TriggerStatement | ddl.ExtensionStatement | ddl.ObjectStatement
@@ -77,11 +86,30 @@ def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement) -> None
             access.require_owner(user, key)
     for name in (created or named) if _adds_name(statement) else ():
         access.require(user, schema_key(name), "CREATE")
+    if isinstance(statement, ddl.AlterTable) and not may_add_relations and adds_relation(dictionary, statement):
+        access.require(user, schema_key(statement.name), "CREATE")
     if isinstance(statement, ddl.AlterTable) and _switches_keys(dictionary, statement):
         raise denied('permission denied: "RI_ConstraintTrigger" is a system trigger')
     for parent in _referenced(statement):
         if parent in dictionary.tables:
             access.require(user, ObjectKey("table", parent), "REFERENCES")
+
+
+def adds_relation(dictionary: "Dictionary", statement: ddl.AlterTable) -> bool:
+    """Whether ALTER TABLE creates a sequence or an index in the schema of a permanent table."""
+    table = dictionary.tables.get(statement.name)
+    if table is None or table.is_temporary:
+        return False
+    kept = set(table.column_names) - {action.name for action in statement.actions if isinstance(action, DropColumn)}
+
+    def adds(action: AlterAction) -> bool:
+        if isinstance(action, AddColumn) and action.column.name not in kept:
+            return action.sequence is not None or any(map(adds, action.constraints))
+        if isinstance(action, AddConstraint):
+            return isinstance(action.constraint, UniqueKey | IndexDef)
+        return isinstance(action, AddIdentity)
+
+    return any(map(adds, statement.actions))
 
 
 def _switches_keys(dictionary: "Dictionary", statement: ddl.AlterTable) -> bool:

@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import PUBLIC, ObjectKey, denied
+from exdbsql.schema.model.partition_tree import ancestors_of
 from exdbsql.schema.model.policies import Policy
 
 if TYPE_CHECKING:
@@ -22,10 +23,17 @@ def is_restricted(dictionary: "Dictionary", table: str, role: str) -> bool:
 
 
 def may_read_all_rows(dictionary: "Dictionary", table: str, role: str) -> bool:
-    """Whether a role may see values that do not pass through a plan, such as the keys in an error."""
+    """Whether a role may see values that do not pass through a plan, such as statistics."""
     return dictionary.access.allows(role, ObjectKey("table", table), "SELECT") and not is_restricted(
         dictionary, table, role
     )
+
+
+def may_see_reported_rows(dictionary: "Dictionary", table: str, role: str) -> bool:
+    """Like `may_read_all_rows`, for errors and conflicts. They name a partition even if a statement used its parent."""
+    above = ancestors_of(dictionary, dictionary.tables[table]) if table in dictionary.tables else ()
+    is_hidden = any(is_restricted(dictionary, one.name, role) for one in above)
+    return not is_hidden and may_read_all_rows(dictionary, table, role)
 
 
 def policies_of(dictionary: "Dictionary", table: str, role: str) -> list[Policy]:

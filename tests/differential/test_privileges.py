@@ -16,7 +16,10 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 
-SCRIPTS = [Path(__file__).with_name(name) for name in ("privileges.txt", "other_roles.txt", "row_security.txt")]
+SCRIPTS = [
+    Path(__file__).with_name(name)
+    for name in ("privileges.txt", "other_roles.txt", "row_security.txt", "implied_privileges.txt")
+]
 
 
 def replay(script, connect, error_type):

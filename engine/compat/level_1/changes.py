@@ -18,12 +18,14 @@ from exdbsql.schema.changes import (
     alter_identity,
     apply,
     enum_changes,
+    ownership,
     view_dependencies,
 )
 from exdbsql.schema.changes.other_relations import for_actual_kind
 from exdbsql.schema.changes.table_changes import views_naming
 from exdbsql.schema.changes.view_dependencies import RelationChange, may_use_column
 from exdbsql.schema.model import sequences
+from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_actions import AlterAction
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement, DropTable
 from exdbsql.schema.model.dictionary import Dictionary
@@ -36,6 +38,10 @@ from exdbsql.schema.values.date_style import ISO_ONLY, DateStyle
 def _apply_ddl(current: AnyFunction, before: Dictionary, statement: DdlStatement) -> Dictionary:
     if for_actual_kind(before, statement) is not statement:
         LEVEL_1.refuse("ALTER TABLE or ALTER INDEX on another kind of relation")
+    if isinstance(statement, AlterTable) and ownership.adds_relation(before, statement):
+        # It took effect without CREATE on the schema.
+        ownership.authorize_ddl(before, statement, may_add_relations=True)
+        statement = replace(statement, role=SUPERUSER)
     after: Dictionary = current(before, replace(statement, keeps_oids=False))
     cascades = isinstance(statement, DropTable) and statement.cascade
     if cascades and any(table.columns != before.tables[name].columns for name, table in after.tables.items()):

@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from exdbsql.commands.configuration.settings import Values
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.routines import Routine
 from exdbsql.session.routines.call_stack import NO_TABLES, STATEMENT_FRAMES, Activation, CallStack, Tables
 from exdbsql.session.routines.context import RoutineSession
@@ -70,7 +71,11 @@ class SessionFunction:
                 self._by_cache.clear()
             self._function = self._by_cache[cache] = self._by_cache.get(cache) or self._compile()
             self._cache, self._dictionary = cache, dictionary
-        return self._function(txn, *inputs)
+        try:
+            return self._function(txn, *inputs)
+        except (IntegrityError, ConflictError) as error:
+            self._plans.redact(error)
+            raise
 
     def _with_settings(self, txn: Transaction, work: Callable[[], Any]) -> Any:
         """Apply the SET clauses during a call. A SET without LOCAL in the routine outlasts it."""

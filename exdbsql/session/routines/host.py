@@ -222,6 +222,7 @@ class SessionHost:
             return as_error(problem)
         if not isinstance(problem, Error) or isinstance(problem, ClusterError) or problem is self._block.locks.ended_by:
             return None
+        self.session.plans.redact(problem)
         if problem.sqlstate == states.QUERY_CANCELED and not problem.is_raised:
             return None
         if (
@@ -230,7 +231,6 @@ class SessionHost:
             and self._block.modes.isolation == READ_COMMITTED
         ):
             return None  # PostgreSQL has no such error at this level, and a new attempt may succeed.
-        self.session.plans.redact(problem)
         return problem
 
     def transaction(self, txn: Transaction) -> Transaction:

@@ -10,7 +10,7 @@ from exdbsql.engine.query.library.json_values import embedded, node_of
 from exdbsql.schema.base.stored_names import schema_of, split_name
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.row_security import may_read_all_rows
+from exdbsql.schema.model.row_security import may_see_reported_rows
 from exdbsql.schema.types.column_decoding import EPOCH_UTC
 from exdbsql.schema.values.json_text import ordered
 from exdbsql.schema.values.jsonb import Jsonb
@@ -40,7 +40,7 @@ def conflict_rows(engine: Engine, database: str, user: str) -> Iterator[dict[str
 
 def _may_read(engine: Engine, user: str, table: str) -> bool:
     allows = engine.dictionary.access.allows
-    return may_read_all_rows(engine.dictionary, table, user) and allows(
+    return may_see_reported_rows(engine.dictionary, table, user) and allows(
         user, ObjectKey("schema", schema_of(table)), "USAGE"
     )
 

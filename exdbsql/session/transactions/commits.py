@@ -66,9 +66,6 @@ class Committer:
         try:
             timer.started = perf_counter() if timer.untimed_above or self._commits_wait else None
             self.commit_block()
-        except Error as error:
-            self._guard.redact(error)
-            raise
         finally:
             running.thread = running.at_rest
             self._locks.effects.clear()
@@ -111,8 +108,12 @@ class Committer:
                         retry(self._locks, conflict, self._commit_replayed)
                     else:
                         raise
-        except BaseException:
-            block.rollback()
+        except BaseException as problem:
+            try:
+                if isinstance(problem, Error):
+                    self._guard.redact(problem)
+            finally:
+                block.rollback()
             raise
         block.finish()
 

@@ -47,7 +47,7 @@ def alter_tree(steps: Steps, statement: AlterTable) -> None:
             case _:
                 _alter(steps, statement, table.name, group)
                 if not statement.only:
-                    copy_new_members(steps, before, table.name)
+                    copy_new_members(steps, before, table.name, statement.role)
 
 
 @recursive

@@ -11,6 +11,7 @@ from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.base.stored_names import bare_name, sibling_name
 from exdbsql.schema.changes.partitions.steps import Steps
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.access import SUPERUSER, schema_key
 from exdbsql.schema.model.ddl_actions import AddConstraint
 from exdbsql.schema.model.ddl_statements import AttachIndex, CreateIndex, CreateTrigger
 from exdbsql.schema.model.partition_members import table_of_index
@@ -36,25 +37,27 @@ def _kind_of(member: Member) -> CopyKind:
     return "foreign key" if isinstance(member, ForeignKey) else "index"
 
 
-def copy_new_members(steps: Steps, before: "Dictionary", name: str) -> list[Member]:
+def copy_new_members(steps: Steps, before: "Dictionary", name: str, role: str) -> list[Member]:
     """Give all partitions of a table the members that it has gained since `before`, and return these."""
     known = members_of(before, name)
     added = [one for key, one in members_of(steps.dictionary, name).items() if key not in known]
     for member in added:
         for partition in steps.partitions(name):
-            copy_member(steps, name, member, partition)
+            copy_member(steps, name, member, partition, role)
     return added
 
 
 @recursive
-def copy_member(steps: Steps, parent: str, member: Member, name: str) -> None:
-    """Give the partition `name`, and those below it, a copy of a member of `parent`."""
+def copy_member(steps: Steps, parent: str, member: Member, name: str, role: str = SUPERUSER) -> None:
+    """Give the partition `name`, and those below it, a copy of a member of `parent`. `role` creates the indexes."""
     before, table = steps.dictionary, steps.table(name)
     for (kind, own), candidate in members_of(before, name).items():
         is_free = _implements(candidate, member) and original_of(table, own, kind) is None
         if is_free and (kind != "index" or is_valid_index(before, table, own)):
             _record(steps, name, candidate, member)
             return
+    if _kind_of(member) == "index" and not table.is_temporary:
+        before.access.require(role, schema_key(name), "CREATE")
     if isinstance(member, IndexDef):
         steps.run(CreateIndex(replace(member, name="", table=name)))
     elif isinstance(member, UniqueKey):
@@ -63,7 +66,7 @@ def copy_member(steps: Steps, parent: str, member: Member, name: str) -> None:
     else:
         same = sibling_name(name, member.name)
         steps.alter(name, AddConstraint(replace(member, name="" if same in before.constraint_names(table) else same)))
-    (copy,) = copy_new_members(steps, before, name)
+    (copy,) = copy_new_members(steps, before, name, role)
     _record(steps, name, copy, member)
 
 

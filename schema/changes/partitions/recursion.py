@@ -57,7 +57,7 @@ def _create_index(steps: Steps, statement: ddl.CreateIndex) -> None:
         raise NotSupportedError(f'cannot create index on partitioned table "{name}" concurrently')
     steps.run(statement)
     if not statement.only:
-        copy_new_members(steps, before, name)
+        copy_new_members(steps, before, name, statement.role)
 
 
 def _drop_indexes(steps: Steps, statement: ddl.DropIndex) -> None:

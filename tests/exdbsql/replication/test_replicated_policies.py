@@ -64,6 +64,44 @@ def test_exchanges_need_all_rows(tmp_path):
         assert not ann.execute("TABLE exdb_conflicts").fetchall()
 
 
+def test_the_policies_of_a_partitioned_table_cover_its_exchanges_and_conflicts(tmp_path):
+    with nodes(tmp_path) as cluster:
+        set_up(cluster)
+        admin, ann = cluster.connect(0), as_ann(cluster, 0)
+        for sql in (
+            "CREATE DISTRIBUTED TABLE p (k int PRIMARY KEY, v int) PARTITION BY LIST (k)",
+            "CREATE TABLE leaf PARTITION OF p DEFAULT WITH (on_conflict = 'newest')",
+            "ALTER TABLE p ENABLE ROW LEVEL SECURITY",
+            "DROP TABLE x",
+            "GRANT ALL ON ALL TABLES IN SCHEMA public TO ann",
+        ):
+            admin.execute(sql)
+        for node_id in range(2):
+            cluster.databases[node_id].catch_up()
+            cluster.connect(node_id).execute("INSERT INTO p VALUES (1, ?)", (node_id,))
+        for sql in ("SCATTER p TO ALL", "GATHER p FROM ALL", "EVICT p RECEIVED BY NODE 1"):
+            with pytest.raises(Error, match='row-level security policy for table "p"'):
+                ann.execute(sql)
+        with pytest.raises(Error, match='row-level security policy for table "p"'):
+            ann.scatter()
+        ann.execute("GATHER leaf FROM ALL")  # As in a query, only a partition's own policies apply to it.
+        assert admin.execute("TABLE exdb_conflicts").fetchall()
+        assert not ann.execute("TABLE exdb_conflicts").fetchall()
+
+
+def test_a_conflict_at_commit_hides_the_key_from_a_local_role(tmp_path):
+    with nodes(tmp_path) as cluster:
+        set_up(cluster)
+        con = cluster.connect(0)
+        for sql in ("BEGIN", "SET LOCAL ROLE ann", "INSERT INTO t VALUES (4141, 'ann')"):
+            con.execute(sql)
+        cluster.connect(1).execute("INSERT INTO t VALUES (4141, 'bob')")
+        with pytest.raises(Error) as raised:
+            con.execute("COMMIT")
+        assert raised.value.table == "t"
+        assert "4141" not in repr((raised.value.args, vars(raised.value)))
+
+
 def test_concurrent_ddl_conflicts(tmp_path):
     with nodes(tmp_path) as cluster:
         first, second = cluster.connect(0), cluster.connect(1)

@@ -130,18 +130,23 @@ def _sequence_reader(context: StatementContext, name: str) -> _Reader:
 def table_oid(scope: Scope, node: syntax.ColumnRef) -> Expr:
     """Resolve a reference to ``tableoid``. An ordinary column of that name takes precedence."""
     context, qualifier = scope.context, node.parts[:-1]
-    sources = [scope.qualifier(qualifier, node)] if qualifier else scope.sources
-    is_ordinary = "tableoid" in sources[0].names if qualifier else scope.sees("tableoid")
-    found = [] if is_ordinary else [oid for one in sources if (oid := _table_oid(context, one, node)) is not None]
-    if len(found) > 1:
-        raise context.error(node, 'column reference "tableoid" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
-    return found[0] if found else scope.resolve(node)
+    levels = [[scope.qualifier(qualifier, node)]] if qualifier else [level.sources for level in scope.outwards()]
+    is_ordinary = "tableoid" in levels[0][0].names if qualifier else scope.sees("tableoid")
+    for sources in () if is_ordinary else levels:
+        found = [oid for one in sources if (oid := _table_oid(context, one, node)) is not None]
+        if len(found) > 1:
+            raise context.error(node, 'column reference "tableoid" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
+        if found:
+            return found[0]
+    return scope.resolve(node)
 
 
 def _table_oid(context: StatementContext, source: Source, node: syntax.ColumnRef) -> Expr | None:
     table = source.table
     if table is None:
         return context.made.get(f"tableoid {source.rel}")
+    if source.on_read is not None:
+        source.on_read()
     if table.partition_key is not None and source.system is not None:
         return leaf_oid(context, source, node)
     # The value depends on a column, so that it is NULL where an outer join found no row.

@@ -1,0 +1,16 @@
+"""DDL that was logged as text needs the privileges that it needed then."""
+
+from exdbsql.engine.database import Database
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.dictionary import Dictionary
+from logged_ddl import replay_text
+
+
+def test_alter_table_needed_ownership_but_no_create_privilege():
+    database, add = Database(Dictionary()), "AS ROLE ann ALTER TABLE t ADD s serial UNIQUE"
+    assert replay_text(database, "AS ROLE exdb CREATE ROLE ann") is None
+    assert replay_text(database, "CREATE TABLE t (id int)") is None
+    assert replay_text(database, add).sqlstate == "42501"
+    assert replay_text(database, "AS ROLE exdb ALTER TABLE t OWNER TO ann") is None
+    assert replay_text(database, add) is None
+    assert database.dictionary.access.acl(ObjectKey("sequence", "t_s_seq")).owner == "ann"
