@@ -12,6 +12,7 @@ from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.with_clause import CommonTables
 from exdbsql.engine.query.binder.routines import routine_calls
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.system.version_check import Parts, check_versions
 from exdbsql.engine.query.definitions.code_privileges import index_requirements
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
@@ -34,11 +35,14 @@ from exdbsql.schema.syntax import nodes as syntax
 def bind_statement(tree: syntax.Statement, context: StatementContext, statistics: DatabaseStatistics) -> BoundStatement:
     """The bound and optimised statement. Raises RecursionError if it is nested too deeply; see `nesting.deeply`."""
     if isinstance(tree, syntax.ProcedureCall):
-        return _noting_large_objects(_procedure_call(tree.call, context))
+        inputs = _procedure_call(tree.call, context)
+        return _noting_large_objects(BoundStatement("call", query=inputs, columns=output_columns(inputs)))
     parts = [cte.statement for cte in tree.with_.tables] if tree.with_ else []
     if isinstance(tree, syntax.Query) and not any(isinstance(part, syntax.Change) for part in parts):
         results = () if context.variables is None else context.variables.results
-        plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None), results))
+        plan = settle(context, QueryBinder(context).bind(tree, None), results)
+        check_versions(context, (plan, ()), _parts)
+        plan = collate_statement(context, plan)
         optimised = optimise(_flattened(plan, context, statistics), statistics)
         if context.variables is not None and context.variables.variables.row_limit:
             optimised = checked(optimised, without_needless_limit(optimised, statistics.database))
@@ -59,18 +63,25 @@ def _noting_large_objects(bound: BoundStatement) -> BoundStatement:
 
 def result_columns(tree: syntax.Statement, context: StatementContext) -> tuple[OutputColumn, ...] | None:
     """Bind a statement without planning it. Return its columns, or None if it returns no rows."""
+    main, _ = _parts(tree, context)
+    if isinstance(main, Plan):
+        return None if isinstance(tree, syntax.ProcedureCall) else output_columns(main)
+    return None if main.returning is None else main.returning.columns
+
+
+def _parts(tree: syntax.Statement, context: StatementContext) -> Parts:
     if isinstance(tree, syntax.ProcedureCall):
-        _procedure_call(tree.call, context)
-        return None
-    queries = CommonTables(context).define(tree.with_, QueryBinder(context), None, _change)
+        return _procedure_call(tree.call, context), ()
+    tables = CommonTables(context)
+    queries = tables.define(tree.with_, QueryBinder(context), None, _change)
+    ctes = tuple((table.number, table.part) for table in tables.made)
     if isinstance(tree, syntax.Query):
-        return output_columns(settle(context, queries.body(tree, None)))
+        return settle(context, queries.body(tree, None)), ctes
     assert isinstance(tree, syntax.Change)
-    returning = _change(tree, queries).returning
-    return None if returning is None else returning.columns
+    return _change(tree, queries), ctes
 
 
-def _procedure_call(node: syntax.Call, context: StatementContext) -> BoundStatement:
+def _procedure_call(node: syntax.Call, context: StatementContext) -> Plan:
     """A query of one row, which has the inputs of a procedure."""
     binder = ExpressionBinder(context, Scope(context), QueryBinder(context), "CALL arguments")
     context.names.require_database(node.database)
@@ -81,21 +92,14 @@ def _procedure_call(node: syntax.Call, context: StatementContext) -> BoundStatem
     plan = collate_statement(context, Project(OneRow(), tuple(args), columns, len(args)))
     if len(names := set(context.result_collations.values())) == 1:
         context.procedure = context.procedure._replace(collation=names.pop())
-    return BoundStatement("call", query=plan, columns=columns)
+    return plan
 
 
 def _with_changes(tree: syntax.Statement, context: StatementContext, statistics: DatabaseStatistics) -> BoundStatement:
     """A statement that changes a table, itself or in its WITH. All of its parts see the tables as they were before it."""
-    tables = CommonTables(context)
-    queries = tables.define(tree.with_, QueryBinder(context), None, _change)
-    ctes = tuple((table.number, table.part) for table in tables.made)
+    main, ctes = _parts(tree, context)
+    check_versions(context, (main, ctes), _parts)
     collated = {number: collate_statement(context, part, ctes) for number, part in ctes}
-    main: Plan | Change
-    if isinstance(tree, syntax.Query):
-        main = settle(context, queries.body(tree, None))
-    else:
-        assert isinstance(tree, syntax.Change)
-        main = _change(tree, queries)
     kept, main = collated, collate_statement(context, main, ctes)
     if is_enabled(single_use_tables.apply):
         kept, main = single_use_tables.merged_tables(kept, main, context.new_rel)

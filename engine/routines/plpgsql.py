@@ -9,6 +9,7 @@ from decimal import getcontext
 from itertools import count
 from typing import Any, Final
 
+from exdbsql.engine.query.binder.routines.declared_types import DeclaredTypes
 from exdbsql.engine.query.binder.row_types import routine_type
 from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.routines import errors
@@ -16,7 +17,6 @@ from exdbsql.engine.routines.builder import Builder, Code, Facts
 from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.routines.commands import ROW_COUNT, Commands
 from exdbsql.engine.routines.control_flow import JUMP, ControlFlow
-from exdbsql.engine.routines.declared_types import DeclaredTypes
 from exdbsql.engine.routines.inputs import Environment
 from exdbsql.engine.routines.returns import RESULTS, Result, Returns
 from exdbsql.engine.routines.validation import check_signature, check_syntax, positions_in

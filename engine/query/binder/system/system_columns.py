@@ -1,7 +1,8 @@
 """Binds the system columns ``ctid``, ``xmin`` and ``xmax``.
 
 Rows have no pages and store no transaction IDs. ``ctid`` identifies a row, ``xmin`` changes with each update, and
-``xmax`` tells an inserted row from an updated one in RETURNING. A use that needs more than that is rejected.
+``xmax`` tells an inserted row from an updated one in RETURNING. A use that needs more than that is rejected, here or in
+:mod:`exdbsql.engine.query.binder.system.version_flow`.
 """
 
 from __future__ import annotations
@@ -13,7 +14,6 @@ from functools import partial
 from typing import Final
 
 from exdbsql.engine.query.binder.system.partition_columns import needs_leaves, partitioned_scan
-from exdbsql.engine.query.functions.aggregates import is_aggregate_name
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
 from exdbsql.engine.query.ir.plan import Scan
 from exdbsql.engine.query.library.row_versions import row_identifier, row_version, version_in_leaf
@@ -27,7 +27,6 @@ from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, TID, XID
 
 NAMES: Final = ("ctid", "xmin", "xmax")
 _NEED_KEYS: Final = re.compile("ctid|xmin", re.IGNORECASE)
-_TRANSACTION_FUNCTIONS: Final = re.compile("txid|xact|snapshot")
 
 
 def needs_row_ids(context: StatementContext, table: Table) -> bool:
@@ -74,8 +73,8 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
         if source.system.xmax is None:
             raise context.unsupported(node, "xmax outside the RETURNING clause of INSERT or UPDATE")
         return source.system.xmax
+    context.reads_system_columns = True
     if name == "xmin":
-        _check_version_use(scope, node)
         return _version(context, source, source.system)
     _check_identifier_use(context, node)
     key = key_of(source)
@@ -140,62 +139,3 @@ def _check_identifier_use(context: StatementContext, node: syntax.ColumnRef) -> 
 
 def _is_no_query(node: syntax.Node) -> bool:
     return not isinstance(node, syntax.Query)
-
-
-def _check_version_use(scope: Scope, node: syntax.ColumnRef) -> None:
-    """A version may be returned, stored and tested for equality. It says nothing about time or transactions."""
-    context = scope.context
-    for parent, child in _enclosing(context, node):
-        match parent:
-            case syntax.Cast() | syntax.Row() | syntax.Operator(op="||"):
-                continue
-            case syntax.Call(name="age"):
-                pass
-            case syntax.Call(over=None) if not is_aggregate_name(parent.name) or "json" in parent.name:
-                continue
-            case (
-                syntax.Operator(op="=" | "<>")
-                | syntax.IsDistinct()
-                | syntax.InList()
-                | syntax.Quantified(op="=" | "<>")
-            ):
-                others = [part for part in tree.children(parent) if part is not child]
-                if not any(_is_transaction(scope, part) for other in others for part in tree.walk(other, _is_no_query)):
-                    return
-            case syntax.Target() if _is_key(context, parent):
-                pass
-            case (
-                syntax.Target()
-                | syntax.Assignment()
-                | syntax.IsNull()
-                | syntax.InQuery()
-                | syntax.Values()
-                | syntax.MergeWhen()
-            ):
-                return
-        error = context.unsupported(node, "this use of xmin")
-        error.hint = (
-            "xmin is a version of one row, not a transaction ID. Compare it only with a value read from that row."
-        )
-        raise error
-
-
-def _is_transaction(scope: Scope, node: syntax.Node) -> bool:
-    """Whether PostgreSQL gives a node the id of a transaction."""
-    if isinstance(node, syntax.Call):
-        return bool(_TRANSACTION_FUNCTIONS.search(node.name))
-    return isinstance(node, syntax.ColumnRef) and node.parts[-1] in ("xmin", "xmax") and bool(_owner(scope, node))
-
-
-def _is_key(context: StatementContext, target: syntax.Target) -> bool:
-    """Whether a query sorts or groups by an item of its select list, or compares the item alone."""
-    query, _ = next(_enclosing(context, target))
-    if not isinstance(query, syntax.Select):
-        return False
-    keys = (*(key.value for key in query.order), *query.group, *query.distinct_on)
-    name, position = (target.label or "xmin",), query.targets.index(target) + 1
-    return (query.is_distinct and len(query.targets) == 1) or any(
-        (isinstance(key, syntax.ColumnRef) and key.parts == name)
-        or (isinstance(key, syntax.Number) and context.literal_value(key) == position)
-        for key in keys
-    )

@@ -1,0 +1,124 @@
+"""``xmin`` stays a row's version, however it reaches a statement."""
+
+from contextlib import closing
+
+import pytest
+
+import exdbsql
+
+ROWS = "SELECT t.id, t.n, t.xmin::text::bigint AS x FROM t"
+TABLE = "RETURNS TABLE (id int, n int, x bigint)"
+SETUP = (
+    "CREATE TABLE t (id int PRIMARY KEY, n int)",
+    "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0)",
+    f"CREATE VIEW v AS {ROWS}",
+    f"CREATE FUNCTION in_sql() {TABLE} STABLE LANGUAGE sql AS 'TABLE v'",
+    f"CREATE FUNCTION queried() {TABLE} LANGUAGE plpgsql AS 'BEGIN RETURN QUERY {ROWS}; END'",
+    f"""CREATE FUNCTION looped() {TABLE} LANGUAGE plpgsql AS
+        'DECLARE r record; BEGIN FOR r IN {ROWS} LOOP id = r.id; n = r.n; x = r.x; RETURN NEXT; END LOOP; END'""",
+    """CREATE FUNCTION version_of(k int) RETURNS bigint LANGUAGE plpgsql AS
+        'DECLARE r bigint; BEGIN SELECT x INTO r FROM v WHERE id = k; RETURN r; END'""",
+    "CREATE FUNCTION is_new(x bigint) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN x > 700; END'",
+)
+SOURCES = [
+    "v",
+    f"({ROWS})",
+    "c",
+    "(TABLE v UNION ALL SELECT 0, 0, 0 WHERE false)",
+    "(SELECT (r).* FROM (SELECT v AS r FROM v) q)",
+    "(SELECT id, n, (SELECT x FROM v WHERE id = t.id) FROM t)",
+    "(SELECT id, n, version_of(id) AS x FROM t)",
+    "in_sql()",
+    "queried()",
+    "looped()",
+]
+REFUSED = [
+    "SELECT id FROM @ s ORDER BY x",
+    "SELECT id FROM @ s ORDER BY n, coalesce(x, 0)::numeric DESC",
+    "SELECT id FROM @ s WHERE x BETWEEN 1 AND 700",
+    "SELECT id FROM @ s WHERE (x, id) > (700, 1)",
+    "SELECT id FROM @ s WHERE x > ALL (ARRAY[700, n])",
+    "SELECT id FROM @ s WHERE x = txid_current() % 4294967296",
+    "SELECT id FROM @ s WHERE is_new(x)",
+    "SELECT x - 1 FROM @ s",
+    "SELECT greatest(x, 1) FROM @ s",
+    "SELECT age(x::text::xid) FROM @ s",
+    "SELECT max(x) FROM @ s",
+    "SELECT count(DISTINCT x) FROM @ s",
+    "SELECT count(*) FROM @ s GROUP BY x",
+    "SELECT array_agg(id ORDER BY x) FROM @ s",
+    "SELECT rank() OVER (ORDER BY x) FROM @ s",
+    "SELECT x IS DISTINCT FROM lag(x) OVER (ORDER BY id) FROM @ s",
+    "SELECT x FROM @ s UNION SELECT 1",
+    "SELECT unnest(ARRAY(SELECT x FROM @ s)) ORDER BY 1",
+    "SELECT 1 FROM @ a JOIN @ b USING (x)",
+    "SELECT 1 FROM @ a, v b WHERE a.id = 1 AND b.id = 2 AND a.x = b.x",
+    "DELETE FROM t USING @ s WHERE s.id = t.id AND x < 700",
+]
+ALL_ROWS = [
+    "SELECT id FROM @ s WHERE x IS NOT NULL ORDER BY id + n",
+    "SELECT id FROM @ s ORDER BY id, x",
+    "SELECT id FROM @ s GROUP BY x, id",
+    "SELECT id FROM @ s GROUP BY id HAVING max(x) <> -1",
+    "SELECT id FROM @ s ORDER BY to_jsonb(s) ->> 'id'",
+    "SELECT id FROM (SELECT DISTINCT * FROM @ s) d",
+    "SELECT id FROM (SELECT * FROM @ s INTERSECT TABLE v) d",
+    "SELECT id FROM v WHERE (id, x) IN (SELECT id, x FROM @ s)",
+    "SELECT id FROM @ a JOIN @ b USING (id, x)",
+    "SELECT generate_series(1, count(x)) FROM @ s",
+    "SELECT generate_series(1, 3) FROM v WHERE id = 1 AND x = (SELECT x FROM @ s WHERE id = 1) ORDER BY x",
+    "SELECT t.id FROM t, @ s WHERE t.xmin::text = x::text AND s.id = t.id FOR UPDATE OF t",
+]
+
+
+@pytest.fixture(scope="module")
+def con():
+    with closing(exdbsql.connect()) as con:
+        con.autocommit = True
+        for sql in SETUP:
+            con.execute(sql)
+        yield con
+
+
+def outcome(con, sql, source=""):
+    try:
+        return sorted(
+            row[0] for row in con.execute(f"WITH c AS ({ROWS}) " * (source == "c") + sql.replace("@", source))
+        )
+    except exdbsql.NotSupportedError as error:
+        return error.message
+
+
+@pytest.mark.parametrize("source", SOURCES)
+def test_a_version_is_no_transaction_id(con, source):
+    assert [sql for sql in REFUSED if outcome(con, sql, source) != "this use of xmin is not supported"] == []
+
+
+@pytest.mark.parametrize("source", SOURCES)
+def test_uses_within_one_row(con, source):
+    assert [sql for sql in ALL_ROWS if outcome(con, sql, source) != [1, 2, 3]] == []
+
+
+def test_the_body_of_an_inlined_function(con):
+    con.execute("CREATE FUNCTION ordered() RETURNS SETOF int STABLE LANGUAGE sql AS 'SELECT id FROM v ORDER BY x'")
+    assert "xmin" in outcome(con, "SELECT * FROM ordered()")
+
+
+def test_a_scalar_subquery_needs_no_key(con):
+    assert outcome(con, "SELECT id FROM t WHERE n = 1 AND xmin = (SELECT xmin FROM t WHERE n = 1)") == []
+    assert "xmin" in outcome(con, "SELECT id FROM t WHERE xmin = (SELECT xmin FROM t WHERE id = 1)")
+
+
+def test_changes(con):
+    update = "UPDATE t SET n = 0 FROM c WHERE c.id = t.id AND xmin::text = x::text RETURNING t.id"
+    assert outcome(con, update, "c") == [1, 2, 3]
+    assert "xmin" in outcome(con, "WITH u AS (UPDATE v SET n = 0 RETURNING *) SELECT id FROM u ORDER BY x")
+    assert "xmin" in outcome(con, "DELETE FROM v WHERE x < 700")
+    assert "xmin" in outcome(con, "MERGE INTO t USING v ON v.id = t.id WHEN MATCHED AND x < 700 THEN DELETE")
+
+
+def test_a_range_of_pages_through_a_subquery(con):
+    query = "SELECT id FROM (SELECT id, ctid AS place FROM t) s WHERE place "
+    assert "ctid" in outcome(con, query + "BETWEEN '(0,0)' AND '(9,0)'")
+    assert "ctid" in outcome(con, query + "< '(9,0)'::tid")
+    assert outcome(con, query + "> '(0,0)' ORDER BY place") == [1, 2, 3]
