@@ -12,6 +12,7 @@ from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.functions.conversions import apply_modifiers, can_assign, convert, record_call
 from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.semantics.partition_rows import as_parent_row
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -32,8 +33,10 @@ def result_expression(call: RoutineCall, columns: Columns | None, dictionary: Di
 
     if columns is None:
         raise mismatch("Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.")
-    row = [Column(kind, True, 1, at, name) for at, (name, kind) in enumerate(columns)]
+    row: list[Expr] = [Column(kind, True, 1, at, name) for at, (name, kind) in enumerate(columns)]
     is_whole = len(row) == 1 and row[0].known_type.is_record and call.routine.kind != "procedure"
+    if is_whole:
+        row = [as_parent_row(dictionary, row[0], result)]
     if not result.is_record or (is_whole and can_assign(row[0].known_type, result)):
         if len(row) != 1:
             raise mismatch("Final statement must return exactly one column.")
@@ -43,7 +46,10 @@ def result_expression(call: RoutineCall, columns: Columns | None, dictionary: Di
     elif result.attributes is None:
         value = record_call(record_of(columns), row)
     else:
-        pairs = list(zip(row, (kind for _, kind in result.attributes), strict=False))
+        pairs = [
+            (as_parent_row(dictionary, column, kind), kind)
+            for column, (_, kind) in zip(row, result.attributes, strict=False)
+        ]
         for number, (column, kind) in enumerate(pairs, 1):
             if not can_assign(column.known_type, kind):
                 types = f"{column.known_type.unconstrained} instead of {kind.unconstrained}"

@@ -28,6 +28,7 @@ from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.engine.query.semantics import interval_operations
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, OPERAND, STRICT, StatementContext
 from exdbsql.engine.query.semantics.labels import is_label
+from exdbsql.engine.query.semantics.partition_rows import as_common_rows, as_parent_row
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base import decimal_context
 from exdbsql.schema.base.overrides import overridable
@@ -260,6 +261,7 @@ def unify(
     context: StatementContext, node: syntax.Node, exprs: Sequence[Expr], what: str
 ) -> tuple[list[Expr], SqlType | None]:
     """The expressions as values of one type, and the type; None where all are unknown."""
+    exprs = as_common_rows(context.dictionary, exprs)
     try:
         target = common_type(e.type for e in exprs)
     except TypeError as error:
@@ -280,7 +282,7 @@ def coerced(context: StatementContext, node: syntax.Node | None, expr: Expr, tar
     """`expr` converted implicitly to `target`; the types are known to allow it."""
     if expr.type is None:
         return resolved(context, node, expr, target, STRICT)
-    return convert(expr, target)
+    return convert(as_parent_row(context.dictionary, expr, target), target)
 
 
 def resolved(
@@ -345,6 +347,7 @@ def comparison(context: StatementContext, node: syntax.Node, op: str, left: Expr
 
 def concatenation(context: StatementContext, node: syntax.Node, left: Expr, right: Expr) -> Expr:
     """``left || right``: arrays, jsonb, texts, or a text and anything that has a text form."""
+    left, right = as_common_rows(context.dictionary, (left, right))
     special = None if _text_and_other(left, right) else find_operator(context, node, "||", left, right)
     if special is not None:
         return special
@@ -378,7 +381,7 @@ def cast(context: StatementContext, node: syntax.Node, arg: Expr, target: SqlTyp
         arg = _read(context, node, arg, target)
     elif not is_same_type(arg.type, target):
         try:
-            arg = convert(arg, target)
+            arg = coerced(context, node, arg, target)
         except TypeError:
             raise context.error(node, f"cannot cast type {arg.type} to {target}", sqlstate.CANNOT_COERCE) from None
     if isinstance(source, CatalogType):
@@ -404,6 +407,7 @@ def assigned(context: StatementContext, node: syntax.Node | None, arg: Expr, tar
                 return arg
         else:
             arg = _read(context, node, arg, target)
+    arg = as_parent_row(context.dictionary, arg, target)
     source = arg.known_type
     if target.is_composite and source.name == "record" and not can_assign(source, target):
         raise context.error(node, f"cannot cast type record to {target}", sqlstate.CANNOT_COERCE)

@@ -6,7 +6,9 @@ from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly
+from exdbsql.engine.query.semantics.partition_rows import is_partition_row
 from exdbsql.engine.query.semantics.polymorphism import element_of, polymorphism
+from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Argument, Routine
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.pseudo_types import POLYMORPHIC, is_polymorphic
@@ -62,21 +64,21 @@ def candidate(
     return Candidate(routine, rank, tuple(declared[at] for at in positions), positions, is_expanded)
 
 
-def best(candidates: Sequence[Candidate], given: Types) -> list[Candidate]:
+def best(dictionary: Dictionary, candidates: Sequence[Candidate], given: Types) -> list[Candidate]:
     """The best candidates for arguments of these types (None: unknown). Several mean that the call is ambiguous."""
     found = [one for one in candidates if not any(_hides(other, one) for other in candidates)]
     exact = [one for one in found if all(t and t.name == kind.name for t, kind in zip(given, one.types, strict=True))]
     if exact:
         return exact
     types = [t and base_and_domain(t)[0] for t in given]
-    found = [one for one in found if _accepts(one, types)]
+    found = [one for one in found if _accepts(dictionary, one, types)]
     known = [(at, t) for at, t in enumerate(types) if t is not None]
     found = _most(found, lambda one: sum(one.types[at].name == t.name for at, t in known))
     found = _most(found, lambda one: sum(_is_same_or_preferred(one.types[at], t) for at, t in known))
     if len(found) > 1 and len(known) < len(types):
         found = _by_category(found, [at for at, t in enumerate(types) if t is None])
     if len(found) > 1 and len({t.name for _, t in known}) == 1:
-        alike = [one for one in found if _accepts(one, [known[0][1]] * len(types))]
+        alike = [one for one in found if _accepts(dictionary, one, [known[0][1]] * len(types))]
         return alike if len(alike) == 1 else found
     return found
 
@@ -85,9 +87,13 @@ def _hides(one: Candidate, other: Candidate) -> bool:
     return one.types == other.types and (one.rank, one.is_expanded) < (other.rank, other.is_expanded)
 
 
-def _accepts(one: Candidate, types: Types) -> bool:
+def _accepts(dictionary: Dictionary, one: Candidate, types: Types) -> bool:
     return polymorphism(one.types, types) is not None and all(
-        t is None or kind is ANY or is_polymorphic(kind) or can_convert_implicitly(t, base_and_domain(kind)[0])
+        t is None
+        or kind is ANY
+        or is_polymorphic(kind)
+        or can_convert_implicitly(t, base_and_domain(kind)[0])
+        or is_partition_row(dictionary, t, base_and_domain(kind)[0])
         for t, kind in zip(types, one.types, strict=True)
     )
 

@@ -70,7 +70,7 @@ def _best(
     for assumed in (known, base_and_domain(known)[0]) if known and None in given else ():
         if exact := [one for one in candidates if all(kind.name == assumed.name for kind in one.types)]:
             return [min(exact, key=lambda one: one.rank)]
-    return overloads.best(candidates, given)
+    return overloads.best(names.dictionary, candidates, given)
 
 
 def _candidate(names: Names, routine: Routine, rank: int) -> Candidate:

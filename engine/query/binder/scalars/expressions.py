@@ -54,6 +54,7 @@ from exdbsql.engine.query.semantics import single_evaluation as once
 from exdbsql.engine.query.semantics.context import COMPARE, StatementContext
 from exdbsql.engine.query.semantics.in_literals import stranger
 from exdbsql.engine.query.semantics.outputs import comparable_with_query
+from exdbsql.engine.query.semantics.partition_rows import as_common_rows
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
@@ -391,6 +392,7 @@ class ExpressionBinder:
         types = [a.type for a in args]
         overloads = self.overloads(node, name, types)
         found = resolve(overloads, types) or resolve(REGISTRY.all_functions(name, self.context.names.extensions), types)
+        found = found or resolve(overloads, [a.type for a in as_common_rows(self.context.dictionary, args)])
         if found is None:
             raise operators.no_function(self.context, node, name, args, takes(name, overloads))
         made = under_search_path(self.context, operators.call_of(self.context, node, found, args))

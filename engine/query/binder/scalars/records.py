@@ -15,6 +15,7 @@ from exdbsql.engine.query.library.record_values import has_no_nulls, has_only_nu
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import referent
+from exdbsql.engine.query.semantics.partition_rows import as_parent_row, by_name, have_same_columns
 from exdbsql.engine.query.semantics.scope import Source, Visible
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
@@ -58,6 +59,7 @@ def constructor_fields(binder: ExpressionBinder, node: syntax.Row, target: SqlTy
             fields += [expr for _, expr in expanded]
         else:
             value = value_for(binder, part, kind)
+            value = value if kind is None else as_parent_row(binder.context.dictionary, value, kind)
             fields.append(
                 value if value.type or kind is None else operators.resolved(binder.context, part, value, kind)
             )
@@ -74,6 +76,8 @@ def value_for(binder: ExpressionBinder, node: syntax.Expression, target: SqlType
 def whole_row(binder: ExpressionBinder, node: syntax.Node, source: Source) -> Expr:
     """The current row of a relation. It is NULL if an outer join found none."""
     context, fields = binder.context, whole_rows.columns(source)
+    if source.on_read is not None:  # The relation may have no columns.
+        source.on_read()
     if source.table is not None:  # An alias does not change the type.
         record = record_call(row_type(source.table), fields)
     elif source.row_type is not None:
@@ -198,7 +202,10 @@ def cast(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) -> Expr:
 
     if isinstance(node.operand, syntax.Row):
         return converted(constructor_fields(binder, node.operand, target))
-    value = binder.bind(node.operand)
+    value = as_parent_row(context.dictionary, binder.bind(node.operand), target)
     if value.type is None or value.type.attributes is None or value.type == target:
         return operators.cast(context, node, value, target)
+    if have_same_columns(value.type, target) and value.type.attributes != target.attributes:
+        # Only a partition converts. A stored cast keeps its meaning after DETACH PARTITION.
+        return by_name(value, target) if context.names.path.is_stored else operators.cast(context, node, value, target)
     return evaluated_once(value, of_record)
