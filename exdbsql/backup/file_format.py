@@ -21,9 +21,9 @@ from exdbsql.schema.sqlstate import DATA_CORRUPTED
 from exdbsql.schema.types.codec import pack, unpack
 
 MAGIC: Final = b"exdbsql backup\n\0"
-VERSION: Final = 2
-LEVEL_2_VERSION: Final = 1
-"""The same layout without the definitions and rows of feature level 3, which its readers would skip or misread."""
+VERSION: Final = 3
+EARLIER_VERSIONS: Final = {0: 1, 1: 1, 2: 1, 3: 2}
+"""By feature level. The layout is the same, but a release would skip or misread the contents of a later level."""
 DIGEST_BYTES: Final = hashlib.sha256().digest_size
 REPLICATED: Final = -1
 """The section of the replicated rows. The section of a node's own rows is its ID."""
@@ -147,7 +147,7 @@ class BackupFile:
         if not MAGIC.startswith(header[: len(MAGIC)]):
             hint = "To load a SQL script, use exdbsql shell -f."
             raise OperationalError(f"{self.path} is not an exdbsql backup", sqlstate=DATA_CORRUPTED, hint=hint)
-        if len(header) == _HEADER.size and (version := _HEADER.unpack(header)[1]) not in (LEVEL_2_VERSION, VERSION):
+        if len(header) == _HEADER.size and (version := _HEADER.unpack(header)[1]) not in range(1, VERSION + 1):
             raise NotSupportedError(
                 f"backup {self.path} has format {version}, but this version of exdbsql reads formats 1 to {VERSION}"
             )

@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.backup.file_format import (
-    LEVEL_2_VERSION,
+    EARLIER_VERSIONS,
     MANIFEST,
     REPLICATED,
     VERSION,
@@ -20,7 +20,7 @@ from exdbsql.backup.file_format import (
     info_to_bytes,
 )
 from exdbsql.backup.information import BackupInfo, ScheduleStatus, canceled
-from exdbsql.cluster.features import LEVEL_3_DDL
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
 from exdbsql.engine.mvcc.atomic import copy_of
@@ -91,8 +91,8 @@ class BackupSource:
                 snapshot.capture_node(self._replication)
             manifest = snapshot.manifest(self.schema if isinstance(self.schema, str) else self.schema.to_sql())
             yield info_to_bytes(manifest.info)
-            has_level_3 = self._replication is None or self._replication.node.feature_level >= LEVEL_3_DDL
-            for piece in _in_pieces(encode(snapshot.records(manifest), VERSION if has_level_3 else LEVEL_2_VERSION)):
+            level = SUPPORTED_LEVEL if self._replication is None else self._replication.node.feature_level
+            for piece in _in_pieces(encode(snapshot.records(manifest), EARLIER_VERSIONS.get(level, VERSION))):
                 yield [piece, snapshot.rows_read]
 
 

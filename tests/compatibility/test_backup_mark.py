@@ -29,3 +29,4 @@ def test_a_node_can_be_downgraded_after_a_backup_of_all_nodes(tmp_path):
             assert con.execute("SELECT count(*) FROM sites").fetchone() == (2,)
     finally:
         cluster.stop()
+    assert "is intact" in released.run(released.CLI, "verify", tmp_path / "b", commit=cluster.commit)

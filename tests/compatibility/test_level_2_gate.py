@@ -147,7 +147,8 @@ def test_released_clients_and_shells(server, commit):
 
 
 @pytest.mark.slow
-def test_the_release_takes_a_backup_of_level_3_but_refuses_to_restore_it(server, tmp_path):
+@pytest.mark.parametrize("commit", [released.LEVEL_2_COMMIT, released.LEVEL_3_COMMIT])
+def test_a_release_takes_a_backup_of_a_later_level_but_refuses_to_restore_it(server, tmp_path, commit):
     code = """
 exdbsql.connect(sys.argv[1]).backup(sys.argv[2])
 try:
@@ -156,5 +157,5 @@ except exdbsql.NotSupportedError as error:
     print(error)
 """
     paths = tmp_path / "backup", tmp_path / "to"
-    assert "has format 2" in released.run(code, server, *paths, commit=released.LEVEL_2_COMMIT)
+    assert "has format 3" in released.run(code, server, *paths, commit=commit)
     exdbsql.restore(*paths)

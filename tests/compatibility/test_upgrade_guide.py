@@ -155,7 +155,7 @@ def test_downgrade_before_the_activation(tmp_path, is_disk):
     ("stored", "message"),
     [
         ("nothing", "the cluster uses feature level 4"),
-        ("log", "too many values to unpack"),
+        ("log", "the log needs a later version"),
         ("checkpoint", "snapshot cannot be read"),
     ],
 )
