@@ -57,6 +57,9 @@ SYSTEM_ROWS: Final = 3
 LEVEL_4_DDL: Final = 4
 """Definitions that a node of level 3 cannot read or applies differently (:mod:`exdbsql.engine.compat.level_3`)."""
 
+LINEAGES: Final = 4
+"""The dots of rows that are inserted after an eviction have a third field."""
+
 SUPPORTED_LEVEL: Final = 4
 """The highest level of this version. A level includes all lower ones."""
 

@@ -116,12 +116,14 @@ class ExchangeReport:
         taken: (table, from node, to node) -> how many of these were new at the receiver; without the zeros.
         evicted: table -> rows that an eviction removed.
         kept: table -> rows that match the condition of an eviction, but are not received yet or are in use.
+        replaced: (table, node) -> rows that inserts of evicted keys replaced. A client gets warnings instead.
     """
 
     travelled: dict[tuple[str, int, int], int] = field(default_factory=dict)
     taken: dict[tuple[str, int, int], int] = field(default_factory=dict)
     evicted: dict[str, int] = field(default_factory=dict)
     kept: dict[str, int] = field(default_factory=dict)
+    replaced: dict[tuple[str, int], int] = field(default_factory=dict, repr=False)
 
     @property
     def total(self) -> int:

@@ -151,6 +151,10 @@ class ExchangeStore(Protocol):
         """Return an empty map on disk, or None if a shipment of `cost` narrow rows for this table stays in memory."""
         ...
 
+    def replaced(self, operation: str) -> dict[str, int]:
+        """By table, the rows that a prepared operation replaces with inserts of evicted keys, without the zeros."""
+        ...
+
     def progress(self, operation: str) -> Progress | None:
         """The progress of an operation between `prepare` and the end of `finish`. Any thread may call."""
         ...

@@ -46,7 +46,10 @@ def show(cluster: DeployedCluster) -> None:
             return connection.execute(sql).fetchall()
 
     with cluster.connect(HUB) as hub:
-        hub.execute("CREATE DISTRIBUTED TABLE reading (id uuid PRIMARY KEY DEFAULT uuidv7(), value integer)")
+        hub.execute(
+            "CREATE DISTRIBUTED TABLE reading (id uuid PRIMARY KEY DEFAULT uuidv7(), value integer)"
+            " WITH (strict_conflicts = true)"  # an insert of an evicted key must not replace the hub's row
+        )
         hub.execute("CREATE DISTRIBUTED TABLE price (site integer PRIMARY KEY, cents integer)")
         hub.execute("INSERT INTO price VALUES (1, 250), (2, 270)")
     cluster.wait_for(NORTH, lambda: all(query(site, "TABLE price") for site in (NORTH, SOUTH)))

@@ -13,7 +13,7 @@ VECTORS      target  {table: vector}; for inventories also {table: [form, vector
 WANT         origin  {table: vector}: ship me what these do not cover (gather); {table: row filter}, if any
 SHIPMENT     source  table, the source's vector, packed changes, whether more of this table follows, the table's form there
 SHIPPED      source  everything was sent; to the target of a scatter it says "prepare", and which side to keep (or nil)
-PREPARED     target  {table: rows that it will take}
+PREPARED     target  {table: rows that it will take}; {table: rows that reinserts will replace}, if any
 FAILED       anyone  an error: the operation cannot be done here
 CANCEL       origin  nothing: the origin will never ask for a commit of this operation
 FINISHED     target  whether the rows were taken
@@ -22,8 +22,8 @@ PROGRESS     anyone  phase, rows done, total
 ============ ======= ===========================================================================================
 
 A SHIPMENT with changes ends with true, and has them by column: keys, rows, origins (only the first if all are equal)
-and counters (only the first if they are consecutive). A filtered SHIPMENT has the pair [form, row filter] in place of
-the form.
+and counters (only the first if they are consecutive). Lineages follow if there are any, and are shortened like origins.
+A filtered SHIPMENT has the pair [form, row filter] in place of the form.
 """
 
 import io
@@ -92,10 +92,10 @@ def shipment_frame(operation: str, piece: TableShipment) -> tuple[Frame, int]:
     count = len(piece.changes)
     if count:
         changes = columns_of(piece.changes)
-        origins = changes.origins[:1] if changes.origins.count(changes.origins[0]) == count else changes.origins
+        origins, lineages = _shortened(changes.origins), [_shortened(changes.lineages)] if changes.lineages else []
         first = changes.counters[0]
         counters = [first] if changes.counters == list(range(first, first + count)) else changes.counters
-        packed, end = pack_rows([changes.keys, changes.rows, origins, counters]), [True]
+        packed, end = pack_rows([changes.keys, changes.rows, origins, counters, *lineages]), [True]
     else:
         packed, end = pack_rows(piece.changes), []
     form = piece.form if piece.row_filter is None else [piece.form, piece.row_filter]
@@ -104,6 +104,10 @@ def shipment_frame(operation: str, piece: TableShipment) -> tuple[Frame, int]:
         vector = {}
     made = frame(SHIPMENT, operation, piece.table, vector_to_wire(vector), packed, piece.more, form, *end)
     return made, max(count, len(packed) // BYTES_PER_ROW)
+
+
+def _shortened(column: Sequence[int]) -> Sequence[int]:
+    return column[:1] if column.count(column[0]) == len(column) else column
 
 
 def rows_in(piece: TableShipment) -> int:
@@ -354,14 +358,16 @@ def _changes(packed: bytes, by_column: bool, row_filter: str | None) -> ChangeCo
     parts = unpack_rows(packed)
     if not by_column:
         parts = [] if parts else [()] * 4
-    if len(parts) != 4:
+    if len(parts) not in (4, 5):
         raise ProtocolError("a shipment is malformed")
-    keys, rows, origins, counters = parts
+    keys, rows, origins, counters, lineages = (*parts, ())[:5]
     included = rows if row_filter is None else [row for row in rows if row is not EXCLUDED]
     if len(rows) != len(keys) or set(map(type, included)) - {tuple, type(None)}:
         raise ProtocolError("a change is malformed")
     if {len(origins), len(counters)} - {1, len(keys)} or set(map(type, origins + counters)) - {int}:
         raise ProtocolError("a change has no dot")
+    if len(lineages) not in (0, 1, len(keys)) or not all(type(one) is int and 0 <= one < 1 << 63 for one in lineages):
+        raise ProtocolError("a lineage is malformed")
     untrack_nested(keys)  # a million UUID or jsonb values would cause long collections
     untrack_nested(rows)
     return ChangeColumns(
@@ -369,6 +375,7 @@ def _changes(packed: bytes, by_column: bool, row_filter: str | None) -> ChangeCo
         rows,
         origins * len(keys) if len(origins) == 1 else origins,
         range(counters[0], counters[0] + len(keys)) if len(counters) == 1 else counters,
+        lineages * len(keys) if len(lineages) == 1 else lineages,
     )
 
 

@@ -75,6 +75,7 @@ class Gather(Operation):
         taken = yield from prepare_complete(self._store, self.name, self._vectors, shipped, self._keep)
         for (source, _), counts in zip(shipped, taken, strict=True):
             self._report.taken.update({(table, source, self.node_id): n for table, n in counts.items() if n})
+        self._report.replaced.update({(table, self.node_id): n for table, n in self._store.replaced(self.name).items()})
         self._committed = True
         self._run(self._commit(), is_cancellable=False)
 

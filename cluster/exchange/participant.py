@@ -291,7 +291,9 @@ class Participant:
     def _keep(self, name: str, prepared: Prepared, taken: Mapping[str, int]) -> Steps[None]:
         if (yield from self._store.keep(name)):
             prepared.unsaid = None
-            self._answers.send(prepared.origin, name, frames.frame(frames.PREPARED, name, frames.counts_to_wire(taken)))
+            counts = [taken, replaced] if (replaced := self._store.replaced(name)) else [taken]
+            frame = frames.frame(frames.PREPARED, name, *map(frames.counts_to_wire, counts))
+            self._answers.send(prepared.origin, name, frame)
 
     def _cancelled(self, sender: int, name: str, fields: Sequence[Any]) -> None:
         self._discard(sender, name)

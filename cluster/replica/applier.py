@@ -156,6 +156,8 @@ class Applier:
             if self.stop_index is None and self._is_stopped():
                 self.stop_index = index
         else:
+            if self._machine_level != self.agreements.feature_level and not self.detached:
+                self._pass_level()  # exchanges depend on it, and no command may follow
             self._settle(entry.node_id, entry.incarnation, entry.number, None)
 
     def _exit(self, entry: Entry, number: int, entered: bool) -> None:

@@ -6,7 +6,9 @@ from typing import Final
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 
-_TABLE_FORMS: Final[dict[str, Callable[[Table], bool]]] = {}
+_TABLE_FORMS: Final[dict[str, Callable[[Table], bool]]] = {
+    "the strict_conflicts parameter of a table": lambda table: table.strict_conflicts,
+}
 """The test for each newer form of a table, by its name in messages."""
 
 

@@ -28,8 +28,8 @@ from exdbsql.engine.durability.table_reader import pinned_chunks, row_chunks, ro
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.disk.dots import DiskDots, open_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore, open_saved
+from exdbsql.engine.mvcc.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Block
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import key_from_wire
 from exdbsql.schema.base.knowledge import Knowledge
@@ -117,7 +117,7 @@ def _chunks(
             yield chunk
         for store, blocks, knowledge, floor, conflicts in numbered:
             table_id = store.definition.id
-            keyed = ((key, origin, counter) for origin, block in blocks for counter, key in block.items())
+            keyed = ((key, *dot) for origin, block in blocks for key, dot in dots_in(origin, block, block))
             while some := list(islice(keyed, ROWS)):
                 yield pack(["dots", table_id, some])
             yield pack(["vector", table_id, knowledge.to_wire(), list(floor.items()), *conflicts])
@@ -205,7 +205,7 @@ def _load_dots(database: "Database", table_id: int, keyed: Any) -> None:
     dots = database.tables_by_id[table_id].distributed
     assert dots is not None
     with database.commit_lock:  # the table may be moving
-        dots.record([(key_from_wire(key), (origin, counter)) for key, origin, counter in keyed])
+        dots.record([(key_from_wire(key), tuple(dot)) for key, *dot in keyed])
 
 
 def _load_vector(database: "Database", table_id: int, knowledge: Any, floor: Any, *conflicts: Any) -> None:

@@ -191,9 +191,9 @@ class Replay:
         for table_id, *parts in dots:
             store = self._store(table_id)
             if len(parts) == 1:
-                made.append((store, [(key_from_wire(key), (origin, counter)) for key, origin, counter in parts[0]]))
+                made.append((store, [(key_from_wire(key), tuple(dot)) for key, *dot in parts[0]]))
             else:
-                made.append((store, DotRun(parts[0], parts[1], dict(changes)[store])))
+                made.append((store, DotRun(parts[0], parts[1], dict(changes)[store], *parts[2:])))
         return made
 
     def _publish(self, changes: Changes, dots: Sequence[Any]) -> None:

@@ -22,7 +22,7 @@ for a deleted row. In the "rows" record of a standalone database without dots, a
 ``[table id, SPILLED, [number, count]]``. Their parts have no effect without that record.
 
 The dots of a table are ``[table id, [[key, origin, counter], ...]]``, or ``[table id, origin, first counter]`` if its
-change is SPILLED.
+change is SPILLED. A lineage may follow either counter.
 
 Temporary tables are not logged. On a cluster node, replicated tables are stored by the replicated log instead.
 """
@@ -34,8 +34,9 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.version_vectors import Dot, DotRun, Dots, StoreDots
+from exdbsql.engine.mvcc.version_vectors import DotRun, Dots, StoreDots
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.table import TableKind
@@ -227,7 +228,7 @@ def changes_to_wire(changes: LoggedChanges, by_column: bool = False, in_parts: b
 
 def _dots(database: LoggedDatabase, dots: Sequence[StoreDots]) -> list[Any]:
     return [
-        [store.definition.id, made.origin, made.first]
+        [store.definition.id, made.origin, made.first, *filter(None, [made.lineage])]
         if isinstance(made, DotRun) and spilled_of(database, [(store, made.writes)])
         else [store.definition.id, [[key, *dot] for key, dot in store.distributed.listed(made)]]
         for store, made in dots

@@ -9,15 +9,14 @@ Forgetting an alias costs only that conflict, so their number is bounded.
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.versions import Key
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.types.codec import pack, unpack
 
 MAX_ROWS: Final = 20_000
 MAX_ALIASES: Final = 64
-
-_Dot: TypeAlias = tuple[int, int]
 
 
 class DotAliases:
@@ -26,16 +25,16 @@ class DotAliases:
     __slots__ = ("_by_key",)
 
     def __init__(self, packed: bytes = b"") -> None:
-        self._by_key: OrderedDict[Key, tuple[_Dot, Sequence[_Dot]]] = OrderedDict(
+        self._by_key: OrderedDict[Key, tuple[Dot, Sequence[Dot]]] = OrderedDict(
             unpack(packed, None, False) if packed else ()
         )
 
-    def of(self, key: Key, dot: _Dot) -> Sequence[_Dot]:
+    def of(self, key: Key, dot: Dot) -> Sequence[Dot]:
         """Return the aliases of a key's row, if it still has this dot."""
         recorded, aliases = self._by_key.get(key, (None, ()))
         return aliases if recorded == dot else ()
 
-    def set(self, key: Key, dot: _Dot, aliases: Iterable[_Dot]) -> None:
+    def set(self, key: Key, dot: Dot, aliases: Iterable[Dot]) -> None:
         """Replace the entry of a key."""
         self._by_key.pop(key, None)
         if numbered := tuple(alias for alias in dict.fromkeys(aliases) if alias[0] >= 0):
@@ -43,7 +42,7 @@ class DotAliases:
             if len(self._by_key) > MAX_ROWS:
                 self._by_key.popitem(last=False)
 
-    def extend(self, other: "DotAliases", dot_of: Callable[[Key], _Dot | None]) -> None:
+    def extend(self, other: "DotAliases", dot_of: Callable[[Key], Dot | None]) -> None:
         """Add the entries of an exchange whose dots have just been stored."""
         for key, (dot, aliases) in other._by_key.items():
             if numbered := (dot if dot[0] >= 0 else dot_of(key)):

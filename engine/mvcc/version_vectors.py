@@ -5,6 +5,9 @@ above, because a diskless node loses its rows when it restarts. A row carries th
 leaves a *tombstone*, a dot without a row. The *version vector* gives, for each origin, the counter up to which all
 changes are present. Counters need not be consecutive (:mod:`exdbsql.schema.base.hybrid_clock`).
 
+A node that has evicted rows cannot tell whether an inserted key is new. The dot of such an insert has a third field, a
+new *lineage*, which later changes of the row inherit. A receiver thus tells them from changes of the evicted row.
+
 A log per origin maps the current counters to their keys, in blocks (:mod:`.counter_ranges`). The changes that a vector
 does not cover are thus found and counted block by block. Readers share the blocks, and a writer copies a shared block
 before it changes it. An origin with no current dot has no log. :mod:`.disk.dots` holds the dots of a table on disk.
@@ -21,14 +24,17 @@ import os
 from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from hashlib import blake2b
 from itertools import islice
 from operator import itemgetter
 from typing import TYPE_CHECKING, ClassVar, Final, TypeAlias
 
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.counter_ranges import CounterRanges, split_at
+from exdbsql.engine.mvcc.dot_blocks import Block, LineageBlock, dots_in, part_of, with_lineages
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.hybrid_clock import next_counter
 from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
@@ -36,11 +42,8 @@ from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
 
-Dot: TypeAlias = tuple[int, int]
 KeyDots: TypeAlias = list[tuple[Key, Dot]]
 StoreDots: TypeAlias = "tuple[TableStore, KeyDots | DotRun]"
-Block: TypeAlias = dict[int, Key]
-"""Keys by counter."""
 
 BLOCK_BITS: Final = 10
 """A block is full with 2 ** BLOCK_BITS dots."""
@@ -74,6 +77,17 @@ def is_resolution(dot: Dot) -> bool:
     return dot[0] & _RESOLUTION_MARK == _RESOLUTION_MARK
 
 
+def is_other_lineage(dot: Dot, earlier: Dot) -> bool:
+    """Whether a version goes back to an insert after an eviction, from which an earlier version does not descend."""
+    return len(dot) == 3 and dot[2:] != earlier[2:]
+
+
+def _next_dot(origin: int, counter: int, former: Dot | None, new_lineage: int) -> Dot:
+    if former is None:
+        return (origin, counter, new_lineage) if new_lineage else (origin, counter)
+    return (origin, counter, former[2]) if len(former) == 3 else (origin, counter)
+
+
 def node_of(origin: int) -> int:
     """The node id of an origin."""
     return origin & ((1 << NODE_BITS) - 1)
@@ -96,11 +110,13 @@ class DotRun:
     """The dots of a commit that is too large for a list: its writes are numbered in their order, from `first`.
 
     The deletion of a key without a dot leaves its number unused, because that row came and went within the transaction.
+    The insert of such a key gets `lineage`, unless that is 0.
     """
 
     origin: int
     first: int
     writes: Mapping[Key, Row | None]
+    lineage: int = 0
 
 
 class Dots:
@@ -192,7 +208,7 @@ class Dots:
     def note_arrivals(self, dots: Iterable[Dot]) -> None:
         """Call before `assign`. On a partial replica, a dot may arrive behind `swept` and the bookmarks of receivers."""
         if self._knowledge.is_partial:
-            for origin, lowest in dict(sorted(dots, reverse=True)).items():
+            for origin, lowest in {dot[0]: dot[1] for dot in sorted(dots, reverse=True)}.items():
                 if covers(self.vector, (origin, lowest)):
                     self.swept[origin] = min(self.swept.get(origin, 0), lowest - 1)
                     self.epoch = os.urandom(8)
@@ -206,14 +222,18 @@ class Dots:
         dots = list(map(itemgetter(1), made))
         self.note_arrivals(dots)
         self.assign(list(map(itemgetter(0), made)), dots)
-        self._advance(dict(sorted(dots, key=_counter)))
+        self._advance({dot[0]: dot[1] for dot in sorted(dots, key=_counter)})
 
     def listed(self, made: KeyDots | DotRun) -> Iterator[tuple[Key, Dot]]:
         """Yield the keys and dots that `record` would record."""
         if not isinstance(made, DotRun):
-            return iter(made)
+            yield from made
+            return
         numbered = enumerate(made.writes.items(), made.first)
-        return ((key, (made.origin, counter)) for counter, (key, row) in numbered if row is not None or self.get(key))
+        while batch := [(counter, key, row is not None) for counter, (key, row) in islice(numbered, 1 << BLOCK_BITS)]:
+            for (counter, key, has_row), former in zip(batch, self.get_many([one[1] for one in batch]), strict=True):
+                if has_row or former:
+                    yield key, _next_dot(made.origin, counter, former, made.lineage)
 
     def assign(self, keys: Sequence[Key], dots: Sequence[Dot]) -> None:
         """Set the dots of distinct keys without advancing the vector."""
@@ -229,19 +249,31 @@ class Dots:
                 in_range = bisect_right(counters, self._logs[origin].last_of(counters[at]), at)
                 stop = min(in_range, at + (1 << BLOCK_BITS) - len(block))
                 block.update(zip(counters[at:stop], keys[at:stop], strict=True))
+                self._log_lineages(dots[at:stop])
                 at = stop
             self._by_key.update(zip(keys, dots, strict=True))
         untrack(self._by_key)
 
     def _assign_one(self, key: Key, dot: Dot) -> None:
-        self._block_for(*dot)[dot[1]] = key
+        self._log(key, dot)
         former = self._by_key.get(key)
-        if former is not None and former != dot:
+        if former is not None and former[:2] != dot[:2]:
             self._unlog((former,))
         untrack(dot)  # otherwise the next collections would visit all of `_by_key`
         if type(key) is tuple:
             untrack(key)
         self._by_key[key] = dot
+
+    def _log(self, key: Key, dot: Dot) -> None:
+        self._block_for(dot[0], dot[1])[dot[1]] = key
+        if len(dot) == 3:
+            self._log_lineages((dot,))
+
+    def _log_lineages(self, dots: Sequence[Dot]) -> None:
+        """The dots are in one writable block."""
+        log = self._logs[dots[0][0]]
+        start = log.start_of(dots[0][1])
+        log[start] = with_lineages(log[start], dots)
 
     def _block_for(self, origin: int, counter: int) -> Block:
         """Return the writable block of a counter, with room for it."""
@@ -254,7 +286,9 @@ class Dots:
             log.put(start, {})
         elif len(block) >> BLOCK_BITS:
             middle, moved = split_at(counter, sorted(one for one in block if one >= counter), len(block))
-            log.put(middle, {one: self._writable(log, start).pop(one) for one in moved})
+            log.put(middle, part_of(block, moved))
+            for one in moved:
+                del self._writable(log, start)[one]
             if moved:
                 self._compact(origin, start)
             start = log.start_of(counter)
@@ -273,13 +307,16 @@ class Dots:
     def _unlog(self, dots: Iterable[Dot]) -> None:
         block: Block = {}
         block_origin = start = -1
-        for origin, counter in dots:
+        for dot in dots:
+            origin, counter = dot[0], dot[1]
             if origin != block_origin or counter not in block:  # neighbours usually share a block
                 log = self._logs.get(origin)
                 if log is None or (found := log.start_of(counter)) not in log:
                     continue
                 block, block_origin, start = self._writable(log, found), origin, found
             block.pop(counter, None)
+            if type(block) is LineageBlock:
+                block.lineages.pop(counter, None)
             if not block:
                 self._logs[origin].remove(start)
                 if not self._logs[origin]:
@@ -290,13 +327,13 @@ class Dots:
 
     def _compact(self, origin: int, start: int) -> None:
         log = self._logs[origin]
-        log[start] = dict(log[start].items())
+        log[start] = part_of(log[start], log[start])
 
     def rebuild(self, made: KeyDots | DotRun) -> None:
         """As `record`, where an earlier `record` of the same dots was interrupted."""
         self._logs = {}
-        for key, (origin, counter) in self._by_key.items():
-            self._block_for(origin, counter)[counter] = key
+        for key, dot in self._by_key.items():
+            self._log(key, dot)
         self.record(made)
 
     def forget(self, keys: Iterable[Key]) -> None:
@@ -309,7 +346,7 @@ class Dots:
             for start in log.overlapping(known + 1, high[origin]):
                 block = log[start]
                 if start <= known:
-                    block = {counter: key for counter, key in block.items() if counter > known}
+                    block = part_of(block, filter(known.__lt__, block))
                 elif shares:
                     self._shared.add(id(block))
                 if block:
@@ -330,7 +367,7 @@ class Dots:
     def batches_unknown_to(self, vector: Mapping[int, int]) -> Iterator[KeyDots]:
         """Like `blocks_unknown_to`, as keys with their dots, ordered by origin and counter."""
         blocks = self.blocks_unknown_to(vector)
-        return ([(block[counter], (origin, counter)) for counter in sorted(block)] for origin, block in blocks)
+        return (dots_in(origin, block, sorted(block)) for origin, block in blocks)
 
     def forget_tombstones(self, store: "TableStore", known_to_all: Mapping[int, int]) -> Iterator[tuple[int, int]]:
         """Drop the tombstones that `known_to_all` covers. Each step yields how many dots it has read and dropped."""
@@ -340,7 +377,7 @@ class Dots:
             gone = {
                 counter: key
                 for counter, key in block.items()
-                if counter <= known and store.newest(key) is None and self.get(key) == (origin, counter)
+                if counter <= known and store.newest(key) is None and (self.get(key) or ())[:2] == (origin, counter)
             }
             if gone:
                 self.floor[origin] = max(self.floor.get(origin, 0), *gone)
@@ -351,7 +388,10 @@ class Dots:
 
 
 def new_dots(
-    origin: int, changes: "Iterable[tuple[TableStore, Mapping[Key, Row | None]]]", time_us: int
+    origin: int,
+    changes: "Iterable[tuple[TableStore, Mapping[Key, Row | None]]]",
+    time_us: int,
+    has_lineages: Callable[[], bool],
 ) -> "list[StoreDots]":
     """Dots for changes made here to DISTRIBUTED tables at this time; ask before the changes are applied."""
     made: list[StoreDots] = []
@@ -361,14 +401,17 @@ def new_dots(
             continue
         uses_clock = store.definition.on_conflict.rule == "newest"
         counter = next_counter(dots.vector.get(origin, 0), dots.highest, time_us if uses_clock else None) - 1
+        lineage = 0
+        if dots._knowledge.evicted and store.key_of is not None and has_lineages():  # hidden row IDs never repeat
+            lineage = int.from_bytes(blake2b(b"%d %d" % (origin, counter), digest_size=8).digest()) >> 1 | 1
         if not isinstance(writes, dict):  # they have spilled
-            made.append((store, DotRun(origin, counter + 1, writes)))
+            made.append((store, DotRun(origin, counter + 1, writes, lineage)))
             continue
         keyed: KeyDots = []
-        for key, row in writes.items():
+        for (key, row), former in zip(writes.items(), dots.get_many(list(writes)), strict=True):
             if row is None and store.newest(key) is None:
                 continue  # came and went within the transaction
             counter += 1
-            keyed.append((key, (origin, counter)))
+            keyed.append((key, _next_dot(origin, counter, former, lineage)))
         made.append((store, keyed))
     return made

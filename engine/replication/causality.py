@@ -2,8 +2,9 @@
 
 from collections.abc import Callable
 
-from exdbsql.engine.mvcc.version_vectors import Dot, covers, is_resolution, node_of
+from exdbsql.engine.mvcc.version_vectors import covers, is_other_lineage, is_resolution, node_of
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.shipment import RowFilter
@@ -37,7 +38,18 @@ class Causality:
                 return dot[1] > other_dot[1]
             if node_of(dot[0]) == self.node_id:
                 return self.has_seen(other_dot, row if other_row is None else other_row)
-        return not covers(self.knowledge.evicted, other_dot) and self.has_seen(other_dot, other_row)
+        return self.holds(other_dot, other_row)
+
+    def is_reinsert(self, dot: Dot, other_dot: Dot, other_row: Row | None) -> bool:
+        """Whether a version that supersedes a row does so only because a node has evicted the row and inserted its key.
+
+        If this node has received the row and not evicted it, the two have met before, here or on an earlier sender.
+        """
+        return other_row is not None and is_other_lineage(dot, other_dot) and not self.holds(other_dot, other_row)
+
+    def holds(self, dot: Dot, row: Row | None) -> bool:
+        """Whether the node has this version of a row or a later one, and certainly has not evicted it."""
+        return not covers(self.knowledge.evicted, dot) and self.has_seen(dot, row)
 
     def continues(self, dot: Dot, earlier: Dot) -> bool:
         """Whether a user of the node has changed a version that the node itself had made.

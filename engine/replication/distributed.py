@@ -28,7 +28,7 @@ from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.exchange_log import ExchangeLog
 from exdbsql.engine.replication.filter_cache import FilterCache
 from exdbsql.engine.replication.installation import Installation, overflowing_tables
-from exdbsql.engine.replication.missed_changes import report_missed
+from exdbsql.engine.replication.missed_changes import report_missed, report_replaced
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.replication.row_merge import RowMerge, altered_table
 from exdbsql.engine.txn.commits import release
@@ -208,6 +208,11 @@ class Exchange:
         pending = self._pending.get(operation)
         return None if pending is None else pending.progress
 
+    def replaced(self, operation: str) -> dict[str, int]:
+        """By table, the rows that a prepared operation replaces with inserts of evicted keys, without the zeros."""
+        pending = self._pending.get(operation)
+        return {one.store.name: one.replaced for one in pending.live() if one.replaced} if pending else {}
+
     def finish(self, operation: str, commit: bool) -> Steps[None]:
         """Apply the rows of a prepared operation, visible all at once, or drop them. An unknown operation is ignored.
 
@@ -224,6 +229,8 @@ class Exchange:
             yield from self._abort(operation, pending)
             return
         for one in pending.live():
+            if one.replaced:
+                report_replaced(one.store.name, node_of(self._database.origin), one.replaced)
             if one.evicted_unheard:
                 report_missed(one.store.name, one.evicted_unheard - one.gained.received)
         was_kept = pending.is_kept

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Protocol, TypeAlias
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot, Dots, covers
+from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.pieces import cost_of, pieces, read_slices
@@ -30,6 +30,7 @@ from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.reads import NEWEST_READS
 from exdbsql.engine.txn.row_locker import Space
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.shipment import Condition, Inventory, RowFilter
 from exdbsql.schema.base.steps import Steps
@@ -149,20 +150,15 @@ class _TableEviction:
         compile_filter = partial(self._hooks.compile_filter, self.store)
         for node, receipt in self._receipts.items():
             receiver = Causality(node, receipt.knowledge.with_bookmark(self._dots.epoch), compile_filter)
-            dots = {key: dot for key, dot in dots.items() if holds(receiver, dot, rows[key])}
+            dots = {key: dot for key, dot in dots.items() if receiver.holds(dot, rows[key])}
         return dots
-
-
-def holds(receiver: Causality, dot: Dot, row: Row | None) -> bool:
-    """Whether a node has this version of a row or a later one, and certainly has not evicted it."""
-    return receiver.has_seen(dot, row) and not covers(receiver.knowledge.evicted, dot)
 
 
 def evict_keys(database: "EngineState", store: TableStore, gone: Mapping[Key, Dot], with_rows: Collection[Key]) -> None:
     """Commit the removal of some dots, and of the rows among them. The caller holds the commit lock."""
     if gone:
         assert store.distributed is not None
-        knowledge = store.distributed.knowledge | Knowledge(evicted=dict(sorted(gone.values())))
+        knowledge = store.distributed.knowledge | Knowledge(evicted=dict(sorted(dot[:2] for dot in gone.values())))
         changes: Changes = [(store, dict.fromkeys(with_rows))] if with_rows else []
         database.publish(changes, database.head[1], (), [(store, knowledge, {}, list(gone), ConflictLog())])
         take_in(store.distributed, knowledge, {}, list(gone), ConflictLog())

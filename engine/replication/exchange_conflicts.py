@@ -7,10 +7,11 @@ from dataclasses import field
 from typing import Final
 
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot, node_of
+from exdbsql.engine.mvcc.version_vectors import node_of
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.txn.constraints import key_text
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ConflictError
 
@@ -31,23 +32,25 @@ class Conflicts:
     node_id: int
     count: int = 0
     reserved: ConflictError | None = None
-    _named: list[tuple[str, str, int, Dot, Dot]] = field(default_factory=list)
+    _named: list[tuple[str, str, int, Dot, Dot, bool]] = field(default_factory=list)
 
-    def add(self, store: TableStore, key: Key, source: int, mine: Dot, theirs: Dot) -> None:
+    def add(self, store: TableStore, key: Key, source: int, mine: Dot, theirs: Dot, *, is_reinsert: bool) -> None:
         """Record a conflict between the local dot `mine` and the dot `theirs` from `source`."""
         self.count += 1
         if self.count <= NAMED:
-            self._named.append((store.name, key_text(store, key), source, mine, theirs))
+            self._named.append((store.name, key_text(store, key), source, mine, theirs, is_reinsert))
 
     def to_error(self) -> ConflictError:
         """Return the error that aborts the exchange."""
-        table, key, source, mine, theirs = self._named[0]
+        table, key, source, mine, theirs, is_reinsert = self._named[0]
         by = "in this operation" if mine == SETTLED_HERE else f"by node {node_of(mine[0])}"
         others = ", ".join(f"{key} of table {table}" for table, key, *_ in self._named[1:])
         more = self.count - len(self._named)
+        sides = f"both here ({by}) and on node {source} (by node {node_of(theirs[0])})"
         return ConflictError(
-            f"{key} of table {table} was changed both here ({by}) "
-            f"and on node {source} (by node {node_of(theirs[0])}) since their last exchange",
+            f"{key} of table {table} was inserted again after an eviction, so it was written {sides}"
+            if is_reinsert
+            else f"{key} of table {table} was changed {sides} since their last exchange",
             detail=f"{self.count} rows conflict; the others: {others}{f', and {more} more' if more else ''}."
             if others
             else None,

@@ -11,14 +11,14 @@ from itertools import chain, starmap
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.log.redo import shipped_record, staged_record
-from exdbsql.engine.mvcc.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.version_vectors import Dot
+from exdbsql.engine.mvcc.conflict_log import REINSERT, ConflictLog
 from exdbsql.engine.replication.exchange_checks import reserve_replaced
 from exdbsql.engine.replication.installation import Installation, overflowing_tables
 from exdbsql.engine.replication.pieces import cost_of
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange, piece_from_wire
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn.commits import reserve
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.shipment import Phase, Progress
 from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps, run_steps
@@ -109,6 +109,7 @@ class ExchangeLog:
                 incoming = self._restore(pending, table_id, piece_from_wire(keys, rows, dots))
                 incoming.gained, incoming.floor = Knowledge.from_wire(gained), dict(floor)
                 incoming.conflicts = ConflictLog(*conflicts)
+                incoming.replaced = sum(one.rule == REINSERT for one in incoming.conflicts)
             for one in pending.live():
                 for store in (one.store, *(link.parent for link in database.links.outgoing.get(one.store, ()))):
                     pending.reservations_in(store)

@@ -20,12 +20,12 @@ from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.disk_faults import halting
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.shipment import Phase, Progress
 from exdbsql.schema.base.steps import BLOCKED, Steps
@@ -99,7 +99,7 @@ class Installation:
         """Make the timestamps of local commits follow the dots of the resolved conflicts."""
         for one in self._tables:
             if one.settled and one.store.distributed is not None:
-                origin, counter = self._first_dots[one.store.definition.id]
+                origin, counter = self._first_dots[one.store.definition.id][:2]
                 one.store.distributed.knowledge |= Knowledge({origin: counter + one.settled - 1})
 
     def _run(self) -> Steps[None]:
@@ -109,7 +109,7 @@ class Installation:
             yield BLOCKED
         self._is_filling = True
         for one in self._tables:
-            origin, first = self._first_dots[one.store.definition.id]
+            origin, first = self._first_dots[one.store.definition.id][:2]
             new_dots = zip(itertools.repeat(origin), itertools.count(first))
             if not isinstance(one.store, DiskStore):
                 yield from self._install_in_memory(one, new_dots)

@@ -11,13 +11,13 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn.index_scan import scan
 from exdbsql.engine.txn.reads import NEWEST_READS
 from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.preemption import give_way, yielding
 from exdbsql.schema.base.stored_names import bare_name
@@ -98,7 +98,7 @@ class KeyRanges:
 
     def changes_unknown_to(
         self, keys: Sequence[Key], other: Knowledge
-    ) -> tuple[list[tuple[int, Dot, bool]], Knowledge]:
+    ) -> tuple[list[tuple[int, tuple[int, int], bool]], Knowledge]:
         """The rows and tombstones of these keys that another node may not hold, and this node's knowledge.
 
         Each has its position, its dot, and whether the other node's filters have kept it from seeing that row.
@@ -106,12 +106,12 @@ class KeyRanges:
         store = self._store
         theirs = Causality(-1, other, partial(self._exchange.compile_filter, store))
 
-        def read() -> tuple[list[tuple[int, Dot, bool]], Knowledge]:
+        def read() -> tuple[list[tuple[int, tuple[int, int], bool]], Knowledge]:
             if (dots := store.distributed) is None:
                 return [], Knowledge()
             found = {at: dot for at, dot in enumerate(dots.get_many(keys)) if dot is not None and dot not in other.held}
             rows = zip(found.items(), store.get_many([keys[at] for at in found]), strict=True)
-            changes = [(at, dot, row is not None and not theirs.has_seen(dot, row)) for (at, dot), row in rows]
+            changes = [(at, dot[:2], row is not None and not theirs.has_seen(dot, row)) for (at, dot), row in rows]
             return changes, dots.knowledge
 
         return self._locked(read)
@@ -132,4 +132,4 @@ def _with_dots(store: TableStore, items: Iterable[tuple[Key, Row | None]]) -> Ra
     keys, rows, dots = list(found), list(found.values()), store.distributed
     if dots is None:
         return RangeRows(keys, rows, (), Knowledge())
-    return RangeRows(keys, rows, list(filter(None, dots.get_many(keys))), dots.knowledge)
+    return RangeRows(keys, rows, [dot[:2] for dot in dots.get_many(keys) if dot], dots.knowledge)

@@ -5,18 +5,20 @@ row_merge.py makes the decisions. Every method and step needs the commit lock.
 
 from collections import deque
 from collections.abc import Collection, Iterator, Sequence
-from itertools import chain, repeat
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
-from exdbsql.engine.mvcc.version_vectors import Dot, Dots
+from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.replication.resolution import Version
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.knowledge import Knowledge
+from exdbsql.schema.base.shipment import ChangeColumns
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.types.codec import is_identical
 
@@ -37,7 +39,7 @@ class MergeTarget:
         self._store = incoming.store
         self._dots = dots
         self._conflicts = conflicts
-        self._runs: deque[tuple[Sequence[Key], int, Sequence[int]]] = deque()
+        self._runs: deque[ChangeColumns] = deque()
 
     def knowledge(self) -> Knowledge:
         """The table's knowledge after the changes of the earlier sources."""
@@ -77,21 +79,21 @@ class MergeTarget:
         earlier = (incoming.spilled or list(incoming.dots)) if self.earlier else ()
         return chain(own, earlier)
 
-    def add_run(self, keys: Sequence[Key], rows: Sequence[Row | None], origin: int, counters: Sequence[int]) -> None:
+    def add_run(self, changes: ChangeColumns) -> None:
         """Take a whole piece of one origin. Its dots may wait for `add_dots`."""
         incoming = self._incoming
         if incoming.spilled is None:
-            incoming.rows.update(zip(keys, rows, strict=True))
+            incoming.rows.update(zip(changes.keys, changes.rows, strict=True))
             untrack(incoming.rows)
-            self._runs.append((keys, origin, counters))
+            self._runs.append(changes)
         else:
-            incoming.add(Piece(keys, rows, list(zip(repeat(origin), counters))))
+            incoming.add(Piece(changes.keys, changes.rows, changes.dots()))
 
     def add_dots(self) -> Steps[None]:
         """Add the dots of the pieces that were taken whole. In a single pass, all dicts would grow in the same step."""
         while self._runs:
-            keys, origin, counters = self._runs.popleft()
-            dots = list(zip(repeat(origin), counters))  # no collection may run while the large dict is tracked
+            run = self._runs.popleft()
+            keys, dots = run.keys, run.dots()  # no collection may run while the large dict is tracked
             self._incoming.dots.update(zip(keys, dots, strict=True))
             untrack(self._incoming.dots)
             yield len(keys)

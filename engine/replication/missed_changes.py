@@ -1,5 +1,6 @@
-"""Notices changes that their author has evicted although the receiver of its shipment lacks them.
+"""Warns of rows that are lost or replaced after an eviction.
 
+The author of a change may have evicted it although the receiver of its shipment lacks it.
 That happens if the receiver has lost rows after confirming them, as in a restore, or if only other nodes confirmed them.
 The commit of the shipment leaves them as gaps in the receiver's knowledge, so each of them is reported once.
 """
@@ -22,6 +23,19 @@ def evicted_unheard(source: int, theirs: Knowledge, ours: Knowledge) -> DotSet:
         if node_of(origin) == source and counter > (heard := ours.bound.get(origin, 0))
     }
     return DotSet(unheard)
+
+
+def replaced_warning(table: str, node: int, count: int) -> str:
+    """Return the warning that inserts after an eviction have replaced rows on a node."""
+    return (
+        f"inserts of evicted keys have replaced {count} {'row' if count == 1 else 'rows'} of table "
+        f"{without_prefixes(table)} on node {node}; see exdb_conflicts there, and set strict_conflicts to prevent this"
+    )
+
+
+def report_replaced(table: str, node: int, count: int) -> None:
+    """Log `replaced_warning`."""
+    log.warning("%s", replaced_warning(table, node, count))
 
 
 def report_missed(table: str, missed: DotSet) -> None:

@@ -17,14 +17,14 @@ from exdbsql.engine.mvcc.dot_aliases import DotAliases
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot, KeyDots
+from exdbsql.engine.mvcc.version_vectors import KeyDots
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.pieces import exceeds_one_step, piece_rows, pieces, slices
 from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.rebuilds import RowChange, key_change, loses_key, moved_writes
 from exdbsql.engine.txn.write_set import key_from_wire, rows_by_key
-from exdbsql.schema.base.dot_set import NO_DOTS, DotSet
+from exdbsql.schema.base.dot_set import NO_DOTS, Dot, DotSet
 from exdbsql.schema.base.hybrid_clock import FIRST_TIMESTAMP, next_counter
 from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
@@ -53,6 +53,7 @@ class Incoming:
         settled: the number of dots that are SETTLED_HERE.
         needs_timestamps: whether those dots become timestamps (resolution.py). A restart may forget it.
         conflicts: the losing rows.
+        replaced: the number of rows that inserts after an eviction replace without a conflict.
         evicted_unheard: see missed_changes.py. A restart forgets it.
         repeated: see due_changes.py. A restart forgets it, so these changes come once more.
         size: the estimated bytes that the shipped rows take in memory.
@@ -68,6 +69,7 @@ class Incoming:
     size: int = 0
     needs_timestamps: bool = False
     conflicts: ConflictLog = field(default_factory=ConflictLog)
+    replaced: int = 0
     evicted_unheard: DotSet = NO_DOTS
     repeated: dict[str, DotSet] = field(default_factory=dict)
 
@@ -188,7 +190,7 @@ class Incoming:
 def piece_from_wire(keys: Any, rows: Any, dots: Any) -> Piece:
     """Return the changes that `Incoming.to_wire` has written."""
     writes = rows_by_key(keys, rows)
-    by_key = {key_from_wire(key): (origin, counter) for key, origin, counter in dots}
+    by_key = {key_from_wire(key): tuple(dot) for key, *dot in dots}
     return Piece(list(writes), list(writes.values()), list(map(by_key.get, writes)))
 
 

@@ -1,6 +1,7 @@
 """Chooses between two concurrent versions of a row (R10 in docs/consensus.md).
 
-1. Identical versions do not conflict. Otherwise ON CONFLICT KEEP decides, or else the table's policy.
+1. Identical versions do not conflict, except for users' rows under ``strict_conflicts``.
+   Otherwise ON CONFLICT KEEP decides, or else the table's policy.
 2. "newest" prefers the greater (counter, origin), if that counter is a timestamp. So do identical versions.
 3. "greatest" prefers a row to a deletion, then the greater value, with NULL lowest, then the greater encoded row.
    "newest" treats two changes without timestamps likewise.
@@ -18,8 +19,9 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.conflict_log import ResolvedConflict
-from exdbsql.engine.mvcc.version_vectors import Dot, node_of
+from exdbsql.engine.mvcc.version_vectors import is_resolution, node_of
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.hybrid_clock import is_timestamp
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.codec import is_identical, pack
@@ -61,8 +63,9 @@ class Resolver:
         older, newer = sorted((target, source), key=_time_order)
         is_ordered = is_timestamp(newer.dot[1])
         if is_identical(target.row, source.row):
-            return Resolution(newer, None, keeps_dot=is_ordered)
-        if is_successor:
+            if is_successor or not (self._table.strict_conflicts and are_separate_writes(target, source)):
+                return Resolution(newer, None, keeps_dot=is_ordered)
+        elif is_successor:
             return Resolution(source, None, keeps_dot=False)
         if self._rule == "error":
             return None
@@ -80,11 +83,11 @@ class Resolver:
         value = None if self._position is None else version.row[self._position]
         return b"" if value is None else encode_key(value), pack(version.row)
 
-    def describe(self, loser: Version, winner: Version, time_us: int) -> ResolvedConflict:
-        """Return the entry for the conflict log."""
+    def describe(self, loser: Version, winner: Version, time_us: int, rule: str | None = None) -> ResolvedConflict:
+        """Return the entry for the conflict log, by default with the rule of `resolve`."""
         losing_node, winning_node = node_of(loser.dot[0]), node_of(winner.dot[0])
         return ResolvedConflict(
-            time_us, self._rule_text, *self._columns, loser.row, losing_node, winner.row, winning_node
+            time_us, rule or self._rule_text, *self._columns, loser.row, losing_node, winner.row, winning_node
         )
 
     @cached_property
@@ -95,6 +98,10 @@ class Resolver:
         return table.column_names, table.primary_key.columns if table.primary_key else (), json_columns
 
 
+def are_separate_writes(target: Version, source: Version) -> bool:
+    """Whether merging two identical versions may hide a user's change. Two deletions or resolutions hide none."""
+    return source.row is not None and not (is_resolution(target.dot) and is_resolution(source.dot))
+
+
 def _time_order(version: Version) -> tuple[int, int]:
-    origin, counter = version.dot
-    return counter, origin
+    return version.dot[1], version.dot[0]

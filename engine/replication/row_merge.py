@@ -12,6 +12,8 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 5. T's knowledge gains the dots that S holds, under the shipment's row filter if it has one.
 6. Under a filter, a tombstone or an excluded row affects only a row of T that passes the filter. An excluded row that
    supersedes it removes it without a tombstone.
+7. If the version that supersedes a row is a reinsert (causality.py), the row is logged as a loser. Under
+   ``strict_conflicts``, rule 4 applies instead. A reinsert that wins keeps its dot, so its node can go on changing it.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
@@ -21,8 +23,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
+from exdbsql.engine.mvcc.conflict_log import MERGE, REINSERT
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
+from exdbsql.engine.mvcc.version_vectors import Dots, is_other_lineage, node_of
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication import due_changes, shipments
 from exdbsql.engine.replication.causality import Causality
@@ -31,10 +34,10 @@ from exdbsql.engine.replication.merge_target import MergeTarget
 from exdbsql.engine.replication.missed_changes import evicted_unheard
 from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
-from exdbsql.engine.replication.resolution import KEEP_SOURCE, Resolver, Version
+from exdbsql.engine.replication.resolution import KEEP_SOURCE, Resolution, Resolver, Version, are_separate_writes
 from exdbsql.engine.replication.spilled_changes import Piece
 from exdbsql.engine.txn import constraints
-from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.dot_set import Dot, DotSet
 from exdbsql.schema.base.hybrid_clock import is_timestamp
 from exdbsql.schema.base.knowledge import NO_KNOWLEDGE, Knowledge, merged
 from exdbsql.schema.base.shipment import (
@@ -87,6 +90,7 @@ class RowMerge:
         self._keep = keep
         self._resolver = Resolver(incoming.store.definition, keep)
         self._newest_wins = incoming.store.definition.on_conflict == NEWEST_WINS
+        self._is_strict = incoming.store.definition.strict_conflicts
         self._has_level_3 = database.sends_keys or not database.in_cluster
         self._conflicts = conflicts
         self._compile = partial(exchanges.compile_filter, incoming.store)
@@ -173,6 +177,10 @@ class RowMerge:
             if change[1] is not EXCLUDED:
                 remaining.append(change)
             elif self._theirs.supersedes(dot, None, mine, row):
+                if self._theirs.is_reinsert(dot, mine, row):
+                    if self._is_strict and self._keep != KEEP_SOURCE:
+                        continue
+                    self._log_replaced(Version(row, mine), Version(None, dot))
                 left[key] = mine
             elif self._keep == KEEP_SOURCE and mine != SETTLED_HERE and not ours.supersedes(mine, row, dot, None):
                 self._log_conflict(Version(row, mine), Version(None, dot))
@@ -206,7 +214,7 @@ class RowMerge:
         origin = origins[0]
         if origins.count(origin) == len(origins) and min(counters) > known.get(origin, 0) and self._replaces(keys):
             _check_dots(origin)
-            self._target.add_run(keys, rows, origin, counters)
+            self._target.add_run(changes)
             self._count += len(keys)
         else:
             _check_dots(min(*origins, *counters))
@@ -233,22 +241,26 @@ class RowMerge:
         needs_rows = bool(ours.knowledge.filtered or theirs.knowledge.filtered)
         taken: list[tuple[Key, Row | None, Dot]] = []
         absent: list[Dot] = []
-        for (key, row, origin, counter), mine in zip(changes, self._target.dots_of(changes.keys), strict=True):
-            dot = origin, counter
+        own_dots = self._target.dots_of(changes.keys)
+        for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
             if mine == dot:
                 continue
-            own_row = self._target.row_of(key) if mine and needs_rows else None
+            own_row = self._target.row_of(key) if mine and (needs_rows or is_other_lineage(dot, mine)) else None
             if mine is None and ours.has_seen(dot, row):
                 absent.append(dot)
             elif mine is None or (theirs.supersedes(dot, row, mine, own_row) and not self._is_later(mine, dot)):
-                taken.append((key, row, dot))
-                self._count += 1
+                if mine and theirs.is_reinsert(dot, mine, own_row):
+                    self._settle(key, Version(row, dot), mine, taken, reinsert=dot)
+                else:
+                    taken.append((key, row, dot))
+                    self._count += 1
             elif not self._is_later(dot, mine) and (
                 dot in ours.knowledge.received or ours.supersedes(mine, own_row, dot, row)
             ):
-                continue
-            elif not self._settle(key, Version(row, dot), mine, taken):
-                self._conflicts.add(self._store, key, self._source, mine, dot)
+                if ours.is_reinsert(mine, dot, row) and not ours.has_seen(dot, row):
+                    self._settle(key, Version(row, dot), mine, taken, reinsert=mine)
+            else:
+                self._settle(key, Version(row, dot), mine, taken)
         if self._filter is None:
             self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
         if not taken:
@@ -257,26 +269,49 @@ class RowMerge:
         incoming.add(piece)
         return piece.keys
 
-    def _settle(self, key: Key, theirs: Version, mine: Dot, taken: list[tuple[Key, Row | None, Dot]]) -> bool:
-        """Add the resolution of a conflict to `taken`, or return False if the user has to choose a side."""
+    def _settle(
+        self,
+        key: Key,
+        theirs: Version,
+        mine: Dot,
+        taken: list[tuple[Key, Row | None, Dot]],
+        reinsert: Dot | None = None,
+    ) -> None:
+        """Add the resolution of a conflict to `taken`, or report it. `reinsert` is one of the two dots, for rule 7."""
         incoming = self._incoming
         ours, aliases = self._target.version_of(key, mine), self._target.aliases_of(key, mine)
-        is_successor = any(self._theirs.continues(theirs.dot, alias) for alias in aliases)
-        resolution = self._resolver.resolve(ours, theirs, is_successor)
-        if resolution is None:
-            return False
-        winner, loser, keeps_dot = resolution
-        if loser is None:
-            incoming.needs_timestamps = self._has_level_3
+        continued = [alias for alias in aliases if self._theirs.continues(theirs.dot, alias)]
+        is_successor = any(ours.row is None or not is_other_lineage(theirs.dot, alias) for alias in continued)
+        later, earlier = (ours, theirs) if reinsert == mine else (theirs, ours)
+        is_replaced = not (self._is_strict or is_successor) and bool(reinsert or continued)
+        if is_replaced:
+            winner, loser, keeps_dot = Resolution(later, earlier, keeps_dot=False)
+            self._log_replaced(earlier, later)
+        elif resolution := self._resolver.resolve(ours, theirs, is_successor):
+            winner, loser, keeps_dot = resolution
+            if loser is not None:
+                self._log_conflict(loser, winner)
+            elif not (is_successor or theirs.dot in aliases) and are_separate_writes(ours, theirs):
+                self._log_conflict(theirs, ours, MERGE)
         else:
-            self._log_conflict(loser, winner)
+            self._conflicts.add(
+                self._store, key, self._source, mine, theirs.dot, is_reinsert=bool(reinsert or continued)
+            )
+            return
+        if reinsert and winner is later:
+            if later is theirs:
+                taken.append((key, *theirs))
+                self._count += 1
+            return
+        if loser is None or is_replaced:
+            incoming.needs_timestamps = self._has_level_3
         names = [mine, *aliases] if is_identical(winner.row, ours.row) else []
         self._count += not names
         names += [theirs.dot] if loser is not theirs else []
         is_missed = winner is not theirs and not self._newest_wins and self._theirs.may_skip(mine)
         dot = SETTLED_HERE if not keeps_dot or mine == SETTLED_HERE or is_missed else winner.dot
         if self._has_level_3 and not self._newest_wins:  # what an operator keeps is a change of this node
-            incoming.conflicts.aliases.set(key, dot, () if loser and self._keep else names)
+            incoming.conflicts.aliases.set(key, dot, () if loser and self._keep and not is_replaced else names)
         if dot == SETTLED_HERE:
             if theirs.row is None and winner.row is not None:  # the size of the shipment does not tell of this row
                 incoming.size += cost_of([winner.row]) * BYTES_PER_ROW
@@ -284,15 +319,18 @@ class RowMerge:
             taken.append((key, winner.row, SETTLED_HERE))
         elif winner is theirs:
             taken.append((key, *theirs))
-        return True
 
     def _is_later(self, dot: Dot, other: Dot) -> bool:
         """Whether time proves that `other` does not supersede `dot`, whatever a partial replica has heard of."""
         return self._newest_wins and SETTLED_HERE not in (dot, other) and is_timestamp(dot[1]) and dot[1] >= other[1]
 
-    def _log_conflict(self, loser: Version, winner: Version) -> None:
+    def _log_conflict(self, loser: Version, winner: Version, rule: str | None = None) -> None:
         if self._has_level_3:
-            self._incoming.conflicts.add(self._resolver.describe(loser, winner, self._database.clock_us()))
+            self._incoming.conflicts.add(self._resolver.describe(loser, winner, self._database.clock_us(), rule))
+
+    def _log_replaced(self, row: Version, reinsert: Version) -> None:
+        self._incoming.replaced += 1
+        self._log_conflict(row, reinsert, REINSERT)
 
     def _remove_absent(self, present: ScratchMap) -> Steps[None]:
         """Delete the rows that the source has seen and that its complete shipment lacks."""

@@ -8,11 +8,12 @@ The `due` dots in a shipment's knowledge are the target's, at the time of its re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import chain
+from itertools import chain, repeat
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.engine.mvcc.dot_blocks import Block, lineages_in, part_of
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Block, Dots, covers_all, node_of
+from exdbsql.engine.mvcc.version_vectors import Dots, covers_all, node_of
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.replication.pieces import piece_rows, read_slices
 from exdbsql.engine.txn.reads import Reads
@@ -38,6 +39,8 @@ def form_of(store: TableStore, dictionary: Dictionary) -> str:
     form, layout = f"{store.definition.id} {store.shape}", dictionary.layouts.tables.get(store.definition.id)
     if (policy := store.definition.on_conflict) != NO_POLICY:
         form += f" {policy.rule} {policy.column and store.definition.column_index(policy.column)}"
+    if store.definition.strict_conflicts:
+        form += " strict"
     return form if layout is None or len(layout.revisions) == 1 else f"{form} {layout.revisions[-1]}"
 
 
@@ -71,9 +74,11 @@ class Selection:
 
     def _batches(self, reads: Reads) -> Iterator[Sequence[Change]]:
         store = self.store
-        for keys, origins, counters in _columns(self.blocks):
+        for keys, origins, counters, lineages in _columns(self.blocks):
             for part, rows in read_slices(keys, partial(reads.get_each, store), is_on_disk=store.is_on_disk):
-                changes = ChangeColumns(keys[part], rows, origins[part], counters[part])
+                changes = ChangeColumns(
+                    keys[part], rows, origins[part], counters[part], lineages[part] if any(lineages) else ()
+                )
                 yield changes if self.row_filter is None else self._filtered(changes, self.row_filter)
 
     def _filtered(self, changes: ChangeColumns, row_filter: RowFilter) -> Sequence[Change]:
@@ -127,23 +132,25 @@ def _blocks_in_gaps(dots: Dots, wanted: DotSet) -> Iterator[tuple[int, Block]]:
         return iter(())
     low = dots.vector | {origin: edges[0] for origin, edges in wanted.edges.items()}
     return (
-        (origin, {counter: key for counter, key in block.items() if (origin, counter) in wanted})
+        (origin, part_of(block, (counter for counter in block if (origin, counter) in wanted)))
         for origin, block in dots.blocks_between(low, wanted.bound)
     )
 
 
-def _columns(blocks: Iterator[tuple[int, Block]]) -> Iterator[tuple[list[Key], list[int], list[int]]]:
-    """Regroup blocks into pieces of keys, origins and counters."""
+def _columns(blocks: Iterator[tuple[int, Block]]) -> Iterator[tuple[list[Key], list[int], list[int], list[int]]]:
+    """Regroup blocks into pieces of keys, origins, counters and lineages."""
     size = piece_rows()
     keys: list[Key] = []
     origins: list[int] = []
     counters: list[int] = []
+    lineages: list[int] = []
     for origin, block in blocks:
         keys += block.values()
         origins += [origin] * len(block)
         counters += block
+        lineages += map(lineages_in(block).get, block, repeat(0))
         while len(keys) >= size:
-            yield keys[:size], origins[:size], counters[:size]
-            del keys[:size], origins[:size], counters[:size]
+            yield keys[:size], origins[:size], counters[:size], lineages[:size]
+            del keys[:size], origins[:size], counters[:size], lineages[:size]
     if keys:
-        yield keys, origins, counters
+        yield keys, origins, counters, lineages

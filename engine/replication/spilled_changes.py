@@ -9,8 +9,8 @@ from itertools import count
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.key_encoding import encode_key
 

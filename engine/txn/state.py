@@ -97,6 +97,7 @@ class EngineState:
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
         on_discarded: called with rows and indexes that no new snapshot can read. It must not block.
         on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
+        has_lineages: tells whether inserts after an eviction get lineages, which need feature level 4.
         records_layouts: whether DDL maintains the dictionary's row layouts, which need feature level 3.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
         before_ddl: called before each DDL statement on permanent objects. It tells whether level 3 is active.
@@ -158,6 +159,7 @@ class EngineState:
         self.on_discarded: Callable[[Footprint], None] = lambda discarded: None
         self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None
         self.records_layouts = True
+        self.has_lineages: Callable[[], bool] = lambda: True
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.before_ddl: Callable[[], bool] | None = None
         self.failure: DiskError | None = None
@@ -269,7 +271,8 @@ class EngineState:
             dots = ()
             for store, _ in changes:
                 if store.distributed is not None:
-                    dots = new_dots(self.origin, changes, self.clock_us() if time_us is None else time_us)
+                    time_us = self.clock_us() if time_us is None else time_us
+                    dots = new_dots(self.origin, changes, time_us, self.has_lineages)
                     break
         try:
             if self.redo is not None and not is_written:

@@ -18,6 +18,7 @@ from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.exchange_tables import ExchangeTables
 from exdbsql.common.interface import Where
+from exdbsql.engine.replication.missed_changes import replaced_warning, report_replaced
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
 from exdbsql.schema.model.routine_lookup import written_name
@@ -210,7 +211,11 @@ class NodeCalls:
             if filters := chosen.filters():
                 self._prepare_partial_replica("a row filter")
             report: ExchangeReport = call(chosen.names, nodes, keep=_kept_side(on_conflict), wait=wait, filters=filters)
-        return replace(report, travelled=_shown(report.travelled), taken=_shown(report.taken))
+        for (table, node), count in report.replaced.items():
+            self._session.notice(f"WARNING: {replaced_warning(table, node, count)}")
+            if node != self._node.node_id:  # the receiver has logged it
+                report_replaced(table, node, count)
+        return replace(report, travelled=_shown(report.travelled), taken=_shown(report.taken), replaced={})
 
     def evict(self, tables: Sequence[str], nodes: Sequence[int], where: Where = None) -> ExchangeReport:
         """Remove the matching rows that all `nodes` have received, from this node only."""

@@ -20,7 +20,7 @@ CREATE DISTRIBUTED TABLE reading (
     site  integer NOT NULL,
     taken timestamptz NOT NULL DEFAULT now(),
     value integer NOT NULL
-);
+) WITH (strict_conflicts = true);
 
 -- The hub sets prices. Each site fetches the rows with its node ID.
 CREATE DISTRIBUTED TABLE price (

@@ -75,6 +75,7 @@ class TableStatus:
         moved_rows: the progress of a move to the other place, or None.
         on_conflict: the conflict policy of a DISTRIBUTED table.
         resolved_conflicts: its rows that have lost a conflict in an exchange on this node.
+        strict_conflicts: the table parameter.
     """
 
     database: str
@@ -90,6 +91,7 @@ class TableStatus:
     moved_rows: int | None = None
     on_conflict: str | None = None
     resolved_conflicts: int | None = None
+    strict_conflicts: bool = False
 
 
 @lazy_dataclass(frozen=True)

@@ -44,6 +44,7 @@ class ClusterExchangeStore:
         self.count_unknown_to = exchange.count_unknown_to
         self.map_on_disk = exchange.map_on_disk
         self.progress = exchange.progress
+        self.replaced = exchange.replaced
         self.free_garbage = exchange.free_garbage
         self.kept = exchange.kept
         self._exchange = exchange

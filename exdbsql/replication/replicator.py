@@ -27,6 +27,7 @@ from exdbsql.cluster.features import (
     ENTRY_INDEX_KEYS,
     LEVEL_3_DDL,
     LEVEL_4_DDL,
+    LINEAGES,
     LOCK_EPOCHS,
     STAGED_COMMITS,
     STORED_READS,
@@ -122,6 +123,7 @@ class Replication:
         self._start_timeout_s = start_timeout_s
         self._start_deadline = inf
         self.node: Any = None
+        engine.has_lineages = self._has_lineages
         self._prepared: dict[bytes, PreparedCommit] = {}
         self._unknown: dict[str, bytes] = {}
         self._tokens = itertools.count()
@@ -521,7 +523,7 @@ class Replication:
             rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
 
     def _activate_features(self, transaction: Transaction) -> None:
-        """The state machine learns of an activation only with the next entry, so the engine is told here."""
+        """Activate the feature levels that a commit needs."""
         if any(store.functional_indexes and store.kind is REPLICATED for store in transaction.by_table):
             self.prefer_level(ENTRY_INDEX_KEYS)
         if (catalog := transaction.catalog) is not None and self.node.feature_level < LEVEL_4_DDL:
@@ -533,6 +535,10 @@ class Replication:
             for form in newer_forms(catalog.base, catalog.dictionary):
                 self.node.require_level(LEVEL_3_DDL, form)
         self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
+
+    def _has_lineages(self) -> bool:
+        """Recovery begins before there is a node, and the state machine of a detached node is not told the level."""
+        return self.log.level >= LINEAGES or (self.node is not None and self.node.feature_level >= LINEAGES)
 
     def prefer_level(self, level: int) -> None:
         """Activate a feature level if all members support it. Otherwise they apply entries under earlier rules."""

@@ -129,6 +129,7 @@ class ReplicatedStateMachine:
             self._engine.records_layouts = level >= LEVEL_3_DDL
             self._engine.sequences.has_versions = level >= logged_sequences.VERSIONS_LEVEL
             self._engine.sends_keys = self._engine.certification.claims.are_required = level >= ENTRY_INDEX_KEYS
+            self.level = level
             self._by_column = level >= COLUMN_BATCHES
             self._has_ranges = level >= SEQUENCE_RANGES
 

@@ -8,6 +8,9 @@ from typing import Final, TypeAlias
 
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
+Dot: TypeAlias = tuple[int, int] | tuple[int, int, int]
+"""Origin and counter. The dot of a row may add its lineage (R10 in docs/consensus.md), which a set ignores."""
+
 Edges: TypeAlias = tuple[int, ...]
 """Ascending bounds of ranges: (0, 4, 6, 9) stands for the counters 1 to 4 and 7 to 9."""
 
@@ -24,17 +27,17 @@ class DotSet:
         return DotSet({origin: (0, counter) for origin, counter in vector.items() if counter})
 
     @staticmethod
-    def of(dots: Iterable[tuple[int, int]]) -> "DotSet":
+    def of(dots: Iterable[Dot]) -> "DotSet":
         """Return the set of these dots."""
         edges: dict[int, set[int]] = {}
-        for origin, counter in set(dots):  # the common edge of two neighbours cancels out
+        for origin, counter in {dot[:2] for dot in dots}:  # the common edge of two neighbours cancels out
             edges.setdefault(origin, set()).symmetric_difference_update((counter - 1, counter))
         return DotSet({origin: tuple(sorted(found)) for origin, found in edges.items()})
 
     def __bool__(self) -> bool:
         return bool(self.edges)
 
-    def __contains__(self, dot: tuple[int, int]) -> bool:
+    def __contains__(self, dot: Dot) -> bool:
         return bisect_left(self.edges.get(dot[0], ()), dot[1]) % 2 == 1
 
     def __or__(self, other: "DotSet") -> "DotSet":
@@ -54,11 +57,11 @@ class DotSet:
         """The least version vector that covers the set."""
         return {origin: edges[-1] for origin, edges in self.edges.items()}
 
-    def includes_all(self, dots: Collection[tuple[int, int]]) -> bool:
+    def includes_all(self, dots: Collection[Dot]) -> bool:
         """Whether each of these dots is in the set."""
         if not dots:
             return True
-        (origin, low), (last_origin, high) = min(dots), max(dots)
+        (origin, low), (last_origin, high) = min(dots)[:2], max(dots)[:2]
         edges = self.edges.get(origin, ())
         if origin == last_origin and bisect_left(edges, low) == bisect_left(edges, high):
             return (origin, low) in self

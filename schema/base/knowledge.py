@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 
 import msgpack
 
-from exdbsql.schema.base.dot_set import NO_DOTS, DotSet
+from exdbsql.schema.base.dot_set import NO_DOTS, Dot, DotSet
 
 MAX_FILTERS: Final = 64
 """A table remembers this many filters."""
@@ -120,11 +120,11 @@ class Knowledge(Mapping[int, int]):
             dots |= filtered
         return dots
 
-    def holds_all(self, dots: Collection[tuple[int, int]]) -> bool:
+    def holds_all(self, dots: Collection[Dot]) -> bool:
         """Whether `held` has each of these dots. For a few dots, building that set would cost more."""
         if self.is_partial or len(dots) > len(self.bound):
             return self.held.includes_all(dots)
-        return all(counter <= self.bound.get(origin, 0) for origin, counter in dots)
+        return all(dot[1] <= self.bound.get(dot[0], 0) for dot in dots)
 
     def under(self, row_filter: str | None) -> DotSet:
         """Return the dots that a shipment with this filter can omit."""

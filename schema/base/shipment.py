@@ -4,11 +4,12 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import IntEnum
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias
 
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
-Change: TypeAlias = tuple[Any, Any, int, int]
-"""(key, row or None for a tombstone, origin, counter). The last two are the dot."""
+Change: TypeAlias = tuple[Any, Any, int, int] | tuple[Any, Any, int, int, int]
+"""The key, the row or None for a tombstone, and the fields of the dot."""
 
 Condition: TypeAlias = Callable[[Any], bool]
 """Whether a row is to be evicted."""
@@ -26,29 +27,42 @@ class RowFilter(NamedTuple):
 
 @lazy_dataclass(frozen=True)
 class ChangeColumns(Sequence[Change]):
-    """Changes stored by column, which saves a tuple for each row."""
+    """Changes stored by column, which saves a tuple for each row. `lineages` is empty, or has 0 for none."""
 
     keys: Sequence[Any]
     rows: Sequence[Any]
     origins: Sequence[int]
     counters: Sequence[int]
+    lineages: Sequence[int] = ()
+
+    def dots(self) -> list[Dot]:
+        """Return the dot of each change."""
+        if not self.lineages:
+            return list(zip(self.origins, self.counters, strict=True))
+        return [dot if dot[2] else dot[:2] for dot in zip(self.origins, self.counters, self.lineages, strict=True)]
 
     def __len__(self) -> int:
         return len(self.keys)
 
     def __iter__(self) -> Iterator[Change]:
+        if self.lineages:
+            return map(self.__getitem__, range(len(self)))
         return zip(self.keys, self.rows, self.origins, self.counters, strict=True)
 
     def __getitem__(self, at: Any) -> Any:
         parts = self.keys[at], self.rows[at], self.origins[at], self.counters[at]
-        return ChangeColumns(*parts) if isinstance(at, slice) else parts
+        if isinstance(at, slice):
+            return ChangeColumns(*parts, self.lineages[at])
+        return (*parts, self.lineages[at]) if self.lineages and self.lineages[at] else parts
 
 
 def columns_of(changes: Sequence[Change]) -> ChangeColumns:
     """The same changes by column."""
     if isinstance(changes, ChangeColumns):
         return changes
-    return ChangeColumns(*([change[at] for change in changes] for at in range(4)))
+    keys, rows, origins, counters = ([change[at] for change in changes] for at in range(4))
+    lineages = [change[4] if len(change) == 5 else 0 for change in changes]
+    return ChangeColumns(keys, rows, origins, counters, lineages if any(lineages) else ())
 
 
 @lazy_dataclass(frozen=True)

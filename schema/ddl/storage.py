@@ -1,6 +1,6 @@
 """Reads the clauses that control PostgreSQL's physical storage.
 
-Only a table's parameters ``storage`` and ``on_conflict``, which PostgreSQL lacks, are stored.
+Only a table's parameters ``storage``, ``on_conflict`` and ``strict_conflicts``, which PostgreSQL lacks, are stored.
 """
 
 from typing import Final, cast, get_args
@@ -16,6 +16,7 @@ from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.token_reader import TokenReader
 
+_STORED: Final = ("storage", "on_conflict", "strict_conflicts")
 _PARAMETERS: Final = (
     "fillfactor", "toast_tuple_target", "parallel_workers", "user_catalog_table", "log_autovacuum_min_duration", "oids",
     "deduplicate_items", "buffering", "fastupdate", "gin_pending_list_limit", "pages_per_range", "autosummarize",
@@ -59,7 +60,7 @@ def _read_parameter(reader: TokenReader, any_name: bool, further: tuple[str, ...
 def read_table_parameters(reader: TokenReader) -> StorageSetting:
     """Consume the parameters of a table, and return those that have an effect."""
     token = reader.peek()
-    found = read_parameters(reader, further=("storage", "on_conflict"))
+    found = read_parameters(reader, further=_STORED)
     with reader.at(token):
         if (storage := found.get("storage")) not in (None, *get_args(StorageOption)):
             raise ProgrammingError(
@@ -68,7 +69,15 @@ def read_table_parameters(reader: TokenReader) -> StorageSetting:
                 detail='Valid values are "auto", "memory", and "disk".',
             )
         policy = parse_policy(found["on_conflict"]) if "on_conflict" in found else None
-    return StorageSetting(storage=cast(StorageOption | None, storage), on_conflict=policy)
+        is_strict = _boolean("strict_conflicts", found["strict_conflicts"]) if "strict_conflicts" in found else None
+    return StorageSetting(storage=cast(StorageOption | None, storage), on_conflict=policy, strict_conflicts=is_strict)
+
+
+def _boolean(name: str, value: str) -> bool:
+    if value not in ("true", "on", "yes", "1", "false", "off", "no", "0"):
+        message = f'invalid value for boolean option "{name}": {value}'
+        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+    return value in ("true", "on", "yes", "1")
 
 
 def accept_table_parameters(reader: TokenReader) -> StorageSetting:
@@ -83,6 +92,8 @@ def accept_view_parameters(reader: TokenReader) -> StorageOption:
     parameters = accept_table_parameters(reader)
     if parameters.on_conflict is not None:
         raise not_distributed()
+    if parameters.strict_conflicts is not None:
+        raise not_distributed("strict_conflicts")
     return parameters.storage or "auto"
 
 
@@ -164,9 +175,13 @@ def read_table_setting(reader: TokenReader) -> StorageSetting | None:
         if reader.accept("set"):
             return read_table_parameters(reader)
         if reader.accept("reset"):
-            names = read_parameters(reader, further=("storage", "on_conflict"))
+            names = read_parameters(reader, further=_STORED)
             policy = NO_POLICY if "on_conflict" in names else None
-            return StorageSetting(storage="auto" if "storage" in names else None, on_conflict=policy)
+            return StorageSetting(
+                storage="auto" if "storage" in names else None,
+                on_conflict=policy,
+                strict_conflicts=False if "strict_conflicts" in names else None,
+            )
     fixed = (
         "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap",
         "replica identity default", "replica identity full", "replica identity nothing",

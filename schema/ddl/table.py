@@ -95,11 +95,18 @@ def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
         kind, parameters = _read_options(reader, kind, parameters)
     table = Table(0, draft.name, TableKind.REPLICATED, ()) if clauses else _finish(reader, draft, kind)
     table = replace(
-        table, storage=parameters.storage or "auto", on_conflict=parameters.on_conflict or NO_POLICY, partition_key=key
+        table,
+        storage=parameters.storage or "auto",
+        on_conflict=parameters.on_conflict or NO_POLICY,
+        strict_conflicts=bool(parameters.strict_conflicts),
+        partition_key=key,
     )
     if on_commit is not None:
         table = replace(table, kind=TableKind.LOCAL, on_commit=on_commit)
     if partition is not None:
+        if parameters.strict_conflicts is not None:  # it overrides the parent's
+            setting = StorageSetting(strict_conflicts=parameters.strict_conflicts)
+            partition = replace(partition, actions=(*partition.actions, setting))
         return replace(partition, table=table, if_not_exists=if_not_exists, declares_kind=kind is not None)
     if clauses:
         for _, begin, end in (*draft.checks, *draft.generated):
@@ -140,7 +147,9 @@ def _read_options(
         kind = second
         later = accept_storage(reader)
         parameters = StorageSetting(
-            storage=later.storage or parameters.storage, on_conflict=later.on_conflict or parameters.on_conflict
+            storage=later.storage or parameters.storage,
+            on_conflict=later.on_conflict or parameters.on_conflict,
+            strict_conflicts=parameters.strict_conflicts if later.strict_conflicts is None else later.strict_conflicts,
         )
     _refuse_options(reader)
     token = reader.peek()

@@ -45,7 +45,7 @@ def parse_policy(text: str) -> ConflictPolicy:
     )
 
 
-def not_distributed() -> ProgrammingError:
-    """The error for a policy on another kind of relation."""
-    message = 'parameter "on_conflict" applies only to DISTRIBUTED tables'
+def not_distributed(parameter: str = "on_conflict") -> ProgrammingError:
+    """The error for a conflict parameter on another kind of relation."""
+    message = f'parameter "{parameter}" applies only to DISTRIBUTED tables'
     return ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)

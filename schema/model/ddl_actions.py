@@ -167,13 +167,14 @@ class DropIdentity:
 class StorageSetting:
     """An action such as ``SET STORAGE`` or ``CLUSTER ON``. The column or index must exist.
 
-    Only `storage` and `on_conflict` have an effect.
+    Only `storage`, `on_conflict` and `strict_conflicts` have an effect.
     """
 
     column: str | None = None
     index: str | None = None
     storage: StorageOption | None = None
     on_conflict: ConflictPolicy | None = None
+    strict_conflicts: bool | None = None
 
 
 @lazy_dataclass(frozen=True)

@@ -54,7 +54,7 @@ def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: 
     indexes = list(indexes)
     lines += [_named_exclusion(index) for index in indexes if index.exclusion]
     body = ",\n    ".join(lines)
-    parameters = storage_clause(table.storage, table.on_conflict)
+    parameters = storage_clause(table.storage, table.on_conflict, table.strict_conflicts)
     if table.partition_key is not None:
         parameters = f" PARTITION BY {key_sql(table.partition_key)}{parameters}"
     statements = [f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){parameters}{ending};"]
@@ -73,11 +73,15 @@ def attachment_sql(table: Table) -> list[str]:
     ]
 
 
-def storage_clause(storage: StorageOption, on_conflict: ConflictPolicy = NO_POLICY) -> str:
+def storage_clause(
+    storage: StorageOption, on_conflict: ConflictPolicy = NO_POLICY, strict_conflicts: bool = False
+) -> str:
     """The WITH clause of a table's parameters, after a space. The defaults have none."""
     parameters = [] if storage == "auto" else [f"storage = {storage}"]
     if on_conflict != NO_POLICY:
         parameters.append(f"on_conflict = {quote_text(str(on_conflict))}")
+    if strict_conflicts:
+        parameters.append("strict_conflicts = true")
     return f" WITH ({', '.join(parameters)})" if parameters else ""
 
 

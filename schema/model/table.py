@@ -271,6 +271,7 @@ class Table:
         enforces_references: False after DISABLE TRIGGER ALL. Its changes then cause no foreign key checks or actions.
         storage: where the nodes keep its rows.
         on_conflict: how an exchange resolves the conflicts of a DISTRIBUTED table.
+        strict_conflicts: whether inserts of evicted keys, and concurrent changes with equal rows, are conflicts.
         partition_key: of a partitioned table, which has no rows of its own.
         partition_of: the parent and the bound of a partition.
     """
@@ -291,6 +292,7 @@ class Table:
     on_conflict: ConflictPolicy = NO_POLICY
     partition_key: PartitionKey | None = None
     partition_of: PartitionOf | None = None
+    strict_conflicts: bool = False
 
     @property
     def is_in_partition_tree(self) -> bool:
@@ -299,8 +301,8 @@ class Table:
 
     @property
     def has_parameters(self) -> bool:
-        """Whether `storage` or `on_conflict` is set."""
-        return self.storage != "auto" or self.on_conflict != NO_POLICY
+        """Whether `storage`, `on_conflict` or `strict_conflicts` is set."""
+        return self.storage != "auto" or self.on_conflict != NO_POLICY or self.strict_conflicts
 
     @property
     def is_temporary(self) -> bool:

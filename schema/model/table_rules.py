@@ -100,6 +100,8 @@ def complete_table(table: Table, taken: Container[str]) -> Table:
 def _check_policy(table: Table) -> None:
     if table.on_conflict != NO_POLICY and table.kind is not TableKind.DISTRIBUTED:
         raise not_distributed()
+    if table.strict_conflicts and table.kind is not TableKind.DISTRIBUTED:
+        raise not_distributed("strict_conflicts")
     if (name := table.on_conflict.column) is None:
         return
     if not table.has_column(name):

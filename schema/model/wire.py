@@ -39,8 +39,8 @@ def table_to_wire(table: Table) -> list[Any]:
 
     The last fields are omitted where they have their defaults.
     """
-    in_tree = table.is_in_partition_tree
-    is_plain = table.enforces_references and not (table.has_parameters or in_tree)
+    is_long = table.is_in_partition_tree or table.strict_conflicts
+    is_plain = table.enforces_references and not (table.has_parameters or is_long)
     return [
         table.id,
         table.name,
@@ -52,9 +52,10 @@ def table_to_wire(table: Table) -> list[Any]:
         [_foreign_key_to_wire(key) for key in table.foreign_keys],
         *(() if table.query is None and is_plain else (table.query, table.is_populated)),
         *(() if is_plain else (table.enforces_references,)),
-        *((table.storage,) if table.has_parameters or in_tree else ()),
-        *([None] * in_tree if table.on_conflict == NO_POLICY else (str(table.on_conflict),)),
-        *(partitioning_to_wire((table.partition_key, table.partition_of)) if in_tree else ()),
+        *((table.storage,) if table.has_parameters or is_long else ()),
+        *([None] * is_long if table.on_conflict == NO_POLICY else (str(table.on_conflict),)),
+        *(partitioning_to_wire((table.partition_key, table.partition_of)) if is_long else ()),
+        *([True] * table.strict_conflicts),
     ]
 
 
@@ -99,7 +100,15 @@ def table_for_released_clients(table: Table) -> Table:
         else one
         for one in table.columns
     )
-    return replace(table, columns=columns, storage="auto", on_conflict=NO_POLICY, partition_key=None, partition_of=None)
+    return replace(
+        table,
+        columns=columns,
+        storage="auto",
+        on_conflict=NO_POLICY,
+        strict_conflicts=False,
+        partition_key=None,
+        partition_of=None,
+    )
 
 
 def index_for_released_clients(index: IndexDef) -> IndexDef:
@@ -147,6 +156,7 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
         on_conflict=parse_policy(_text(options[2])) if any(options[2:3]) else NO_POLICY,
         partition_key=partition_key_from_wire(options[3]) if options[3:] else None,
         partition_of=partition_of_from_wire(options[4]) if options[3:] else None,
+        strict_conflicts=any(options[5:6]),
     )
 
 

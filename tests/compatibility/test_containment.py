@@ -86,7 +86,14 @@ def test_the_optional_fields_that_level_1_lacks():
     }  # Level 1 parses and discards them.
     exclusions = {f"Create{name}.exclusions" for name in ("Table", "TableLike", "MaterializedView")}
     others = {"AlterView.column", "IndexDef.exclusion", "Join.using_alias", "TableFunction.columns"}
-    storage = {"Table.storage", "StorageSetting.storage", "Table.on_conflict", "StorageSetting.on_conflict"}
+    storage = {
+        "Table.storage",
+        "Table.strict_conflicts",
+        "StorageSetting.storage",
+        "StorageSetting.strict_conflicts",
+        "Table.on_conflict",
+        "StorageSetting.on_conflict",
+    }
     assert unknown == {
         *storage,
         *("Table.partition_key", "Table.partition_of"),

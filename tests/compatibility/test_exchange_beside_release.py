@@ -56,3 +56,39 @@ def test_rows_travel_in_both_directions_and_survive_upgrade_crash_and_downgrade(
             check(node)
     finally:
         cluster.stop()
+
+
+@pytest.mark.slow
+def test_reinserts_are_reported_from_level_4_also_for_rows_that_the_release_has_evicted(tmp_path):
+    cluster = released.MixedCluster(tmp_path)
+    cluster.commit, cluster.upgraded = released.LEVEL_3_COMMIT, {0}
+    cluster.initialize(loopback.free_ports(6).start, SCHEMA, is_disk=True)
+
+    def run(node, *statements):
+        with cluster.connect(node) as con:
+            for statement in statements:
+                cursor = con.execute(statement)
+            return cursor.fetchall() if cursor.description else None, con.take_notices()
+
+    try:
+        cluster.start_all()
+        run(1, "INSERT INTO x SELECT 1, generate_series(1, 3), 500", "SCATTER x TO 0", "EVICT x RECEIVED BY 0")
+        for node in (0, 2):
+            run(node, "INSERT INTO x VALUES (2, 1, 9)")
+        run(2, "SCATTER x TO 0")
+        cluster.upgrade(1)
+        run(1, "INSERT INTO x VALUES (1, 4, 4)", "SCATTER x TO 0, 2")
+        with pytest.raises(exdbsql.NotSupportedError, match=r"strict_conflicts.*level 4"):
+            run(0, "ALTER TABLE x SET (strict_conflicts)")
+        cluster.upgrade(2)
+        run(1, "ALTER CLUSTER UPGRADE")
+        _, (warning,) = run(1, "INSERT INTO x VALUES (1, 1, 7)", "SCATTER x TO 0")
+        assert warning.startswith("WARNING: inserts of evicted keys have replaced 1 row of table x on node 0")
+        rows, _ = run(0, "SELECT rule, losing_row ->> 'v' FROM exdb_conflicts")
+        assert rows == [("merge", "9"), ("reinsert", "500")]
+        run(1, "ALTER TABLE x SET (strict_conflicts)", "INSERT INTO x VALUES (1, 2, 7)")
+        run(1, "ALTER TABLE x ALTER n TYPE bigint")
+        with pytest.raises(exdbsql.ConflictError, match="inserted again after an eviction"):
+            run(0, "TABLE x", "GATHER x FROM 1")
+    finally:
+        cluster.stop()

@@ -30,8 +30,8 @@ def test_every_row_keeps_a_copy(seeds):
     ("owner", "name", "broken", "says"),
     [
         (Evict, "refuse_receipts", lambda *_: None, "last copy"),
-        (eviction, "holds", Causality.has_seen, "last copy"),
-        (eviction, "holds", is_one_ahead, "last copy"),
+        (Causality, "holds", Causality.has_seen, "last copy"),
+        (Causality, "holds", is_one_ahead, "last copy"),
         (eviction, "Knowledge", lambda evicted: Knowledge(), "last copy"),
         (Clearances, "cleared_by", all_dots, "outdated row"),
         (Clearances, "handed_to", all_dots, "outdated row"),

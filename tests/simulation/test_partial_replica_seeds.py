@@ -27,6 +27,10 @@ def test_partial_replicas_converge(seeds):
 @pytest.mark.parametrize(
     ("bug", "first", "says"),
     [
+        ("dots have no lineage", 2, "are lost"),
+        ("updates drop the lineage", 2, "are lost"),
+        ("updates begin a lineage", 1, "an update is reported"),
+        ("merges are not recorded", 0, "merge unnoticed"),
         ("a filter counts for all rows", 1, "are lost"),
         ("evicted dots are passed on", 19, "differ"),
         ("excluded rows count as seen", 0, "are lost"),

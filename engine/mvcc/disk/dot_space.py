@@ -7,6 +7,8 @@ a zero byte, origin, counter the packed key  the logs of all origins
 the encoded key              origin, counter the dot of a row or tombstone
 ============================ =============== ==========================================
 
+A lineage follows the counter in both places.
+
 Memory holds only the number of dots in each *span*, a range of counters with about 16,384 dots. A count therefore reads
 at most one span per origin.
 """
@@ -18,13 +20,15 @@ from typing import Any, Final
 
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.counter_ranges import LAST_COUNTER, CounterRanges, split_at
-from exdbsql.engine.mvcc.version_vectors import Block, Dot
+from exdbsql.engine.mvcc.dot_blocks import Block, with_lineages
 from exdbsql.engine.mvcc.versions import Key
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.key_encoding import encode_key
 
 SPAN_BITS: Final = 14
 _DOT: Final = Struct(">xQQ")
+_WITH_LINEAGE: Final = Struct(">xQQq")
 
 Span = tuple[int, int]
 """An origin, and the first counter of the span."""
@@ -61,16 +65,16 @@ class DotSpace(Mapping[Key, Dot]):
         """Return the dot of each key, or None."""
         if not self.counts:
             return [None] * len(keys)
-        return [data and _DOT.unpack(data) for data in self.space.get_many(list(map(encode_key, keys)))]
+        return [data and _dot(data) for data in self.space.get_many(list(map(encode_key, keys)))]
 
     def write(self, keys: Sequence[Key], dots: Sequence[Dot | None]) -> None:
         """Set the dots of distinct keys. None removes one. The call may be repeated after an interrupt."""
         self._finish()
         encoded = list(map(encode_key, keys))
         pairs: dict[bytes, bytes | None] = dict.fromkeys(filter(None, self.space.get_many(encoded)))
-        added, removed = _by_origin(filter(None, dots)), _by_origin(map(_DOT.unpack, pairs))
+        added, removed = _by_origin(filter(None, dots)), _by_origin(map(_DOT.unpack_from, pairs))
         counts = self._counts_after(added, removed)
-        packed = [dot and _DOT.pack(*dot) for dot in dots]
+        packed = [dot and (_DOT if len(dot) == 2 else _WITH_LINEAGE).pack(*dot) for dot in dots]
         pairs.update((dot, pack(key)) for key, dot in zip(keys, packed, strict=True) if dot)
         pairs.update(zip(encoded, packed, strict=True))
         self._unfinished = pairs, counts
@@ -98,7 +102,9 @@ class DotSpace(Mapping[Key, Dot]):
             for counter, _ in spans.groups(more):
                 if (size := changed[start := spans.start_of(counter)]) >> SPAN_BITS:
                     blocks = self.space.batches(*_bounds(origin, counter - 1, spans.last_of(counter)))
-                    middle, moved = split_at(counter, [_DOT.unpack(dot)[1] for dots, _ in blocks for dot in dots], size)
+                    middle, moved = split_at(
+                        counter, [_DOT.unpack_from(dot)[1] for dots, _ in blocks for dot in dots], size
+                    )
                     changed[start] -= len(moved)
                     changed.put(middle, len(moved))
             for sign, counters in ((1, more), (-1, fewer)):
@@ -120,11 +126,7 @@ class DotSpace(Mapping[Key, Dot]):
     def blocks(self, ranges: Sequence[CounterRange]) -> Iterator[tuple[int, Block]]:
         """Return the present dots in some ranges, as (origin, block)."""
         space = self.space.pinned() if ranges else self.space
-        return (
-            (one[0], {_DOT.unpack(dot)[1]: _key(key) for dot, key in zip(*batch, strict=True)})
-            for one in ranges
-            for batch in space.batches(*_bounds(*one))
-        )
+        return ((one[0], _block(*batch)) for one in ranges for batch in space.batches(*_bounds(*one)))
 
     def count_after(self, known: Mapping[int, int]) -> int:
         """Count the dots of the given origins that follow their counters."""
@@ -141,12 +143,21 @@ class DotSpace(Mapping[Key, Dot]):
 
     def oldest(self) -> dict[int, int]:
         """Return the lowest counter of each origin."""
-        return dict(_DOT.unpack(self.space.read(_DOT.pack(origin, 0), count=1)[0][0]) for origin in self.counts)
+        return dict(_DOT.unpack_from(self.space.read(_DOT.pack(origin, 0), count=1)[0][0]) for origin in self.counts)
 
     def highest_row_id(self) -> int:
         """Return the highest key that is a hidden row id, or 0."""
         dots = self.space.read(encode_key(0), None, True, 1)[1]
         return int(_key(self.space.get_many(dots)[0])) if dots else 0
+
+
+def _dot(data: bytes) -> Dot:
+    return (_DOT if len(data) == _DOT.size else _WITH_LINEAGE).unpack(data)
+
+
+def _block(dots: Sequence[bytes], keys: Sequence[bytes]) -> Block:
+    block = {_DOT.unpack_from(dot)[1]: _key(key) for dot, key in zip(dots, keys, strict=True)}
+    return with_lineages(block, [_dot(dot) for dot in dots if len(dot) > _DOT.size])
 
 
 def _key(data: bytes) -> Any:
@@ -156,10 +167,11 @@ def _key(data: bytes) -> Any:
 def _by_origin(dots: Iterable[Dot]) -> dict[int, list[int]]:
     """Return the ascending counters of each origin."""
     found = defaultdict(list)
-    for origin, counter in dots:
-        found[origin].append(counter)
+    for dot in dots:
+        found[dot[0]].append(dot[1])
     return {origin: sorted(counters) for origin, counters in found.items()}
 
 
 def _bounds(origin: int, before: int, last: int) -> tuple[bytes, bytes]:
-    return _DOT.pack(origin, before) + b"\0", _DOT.pack(origin, last) + b"\0"
+    """A lineage is positive, so its first byte is below 255."""
+    return _DOT.pack(origin, before) + b"\xff", _DOT.pack(origin, last) + b"\xff"

@@ -10,8 +10,10 @@ from typing import Any, cast
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.counter_ranges import CounterRanges
 from exdbsql.engine.mvcc.disk.dot_space import DotSpace
-from exdbsql.engine.mvcc.version_vectors import Block, Dot, DotRun, Dots, KeyDots
+from exdbsql.engine.mvcc.dot_blocks import Block, dots_in
+from exdbsql.engine.mvcc.version_vectors import DotRun, Dots, KeyDots
 from exdbsql.engine.mvcc.versions import Key
+from exdbsql.schema.base.dot_set import Dot
 
 
 class DiskDots(Dots):
@@ -103,7 +105,7 @@ class DotsMove:
             return False
         block, other, origin = self._work[0]
         counters = sorted(block.keys() - other.keys())
-        dots = [None if origin is None else (origin, counter) for counter in counters]
+        dots = [None if origin is None else dot for _, dot in dots_in(origin or 0, block, counters)]
         self._space.write([block[counter] for counter in counters], dots)
         self._work.popleft()
         return True

@@ -221,6 +221,7 @@ class CreateTableAs:
     planned: Any = field(default=None, repr=False)
     storage: StorageOption = "auto"
     on_conflict: ConflictPolicy = NO_POLICY
+    strict_conflicts: bool = False
 
 
 @lazy_dataclass(frozen=True)
@@ -589,6 +590,7 @@ def _create_table_as(reader: TokenReader) -> Control | None:
         parts,
         storage=storage,
         on_conflict=policy,
+        strict_conflicts=bool(parameters.strict_conflicts),
     )
 
 

@@ -24,9 +24,9 @@ import numpy as np
 
 from exdbsql.common.pages import unpack_columns, unpack_page
 from exdbsql.dbapi.connection import Connection
-from exdbsql.engine.mvcc.version_vectors import Dot, covers, is_resolution, node_of
+from exdbsql.engine.mvcc.version_vectors import covers, is_resolution, node_of
 from exdbsql.integrations.dask.segments import Segments
-from exdbsql.schema.base.dot_set import DotSet
+from exdbsql.schema.base.dot_set import Dot, DotSet
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.types import codec
@@ -159,7 +159,7 @@ def _changes(segments: Segments, page: Page, asked: NodeRows, lacking: NodeRows)
 def _versions(segments: Segments, page: Page, asked: NodeRows, lacking: NodeRows) -> tuple[dict[int, Dot], set[Dot]]:
     """The dots of `_changes` by position, and those whose rows the filters of `lacking` reject."""
     found = [(at, *codec.unpack(version)) for version, at, _ in _changes(segments, page, asked, lacking)[1:]]
-    excluded = {(origin, counter) for _, origin, counter, is_excluded in found if is_excluded}
+    excluded: set[Dot] = {(origin, counter) for _, origin, counter, is_excluded in found if is_excluded}
     return {at: (origin, counter) for at, origin, counter, _ in found}, excluded
 
 

@@ -85,7 +85,7 @@ def _inherited(
                 yield replace(action, name=copy)
         case actions.RenameConstraint(name, new_name):
             yield actions.RenameConstraint(sibling_name(partition.name, name), sibling_name(partition.name, new_name))
-        case actions.StorageSetting() if action.storage or action.on_conflict:
+        case actions.StorageSetting() if action.storage or action.on_conflict or action.strict_conflicts is not None:
             yield action
         case actions.SetFiring(includes_keys=True):
             yield action

@@ -29,3 +29,27 @@ def test_a_site_evicts_across_restarts_and_without_a_quorum(tmp_path):
             assert hub.gather(["x"], [2]).total == hub.scatter(["x"], [2]).total == 0
             assert [con.execute("SELECT count(*) FROM x").fetchone() for con in (hub, site)] == [(30,), (3,)]
         assert len(made.databases[2].engine.tables["x"].distributed.items()) == 3
+
+
+@pytest.mark.slow
+def test_reinserts_into_a_partition_are_reported_after_crashes_and_an_offline_start(tmp_path):
+    with nodes(tmp_path, (1, 0), is_disk=True) as made:
+        with made.connect(1) as site:
+            site.execute("CREATE DISTRIBUTED TABLE p (id int PRIMARY KEY, v int) PARTITION BY LIST (id)")
+            site.execute("CREATE TABLE p1 PARTITION OF p DEFAULT")
+            site.execute("INSERT INTO p VALUES (1, 500), (2, 500)")
+            site.execute("SCATTER p TO 0")
+            site.execute("EVICT p RECEIVED BY 0")
+            site.execute("WITH replicated AS (INSERT INTO t VALUES (1)) INSERT INTO p VALUES (1, 7)")
+        made.crash(1)
+        made.crash(0)
+        made.start(1)
+        with made.connect(1) as site:
+            site.execute("INSERT INTO p VALUES (2, 7)")
+        made.start(0)
+        made.ready()
+        with made.connect(0) as hub:
+            hub.gather(["p"], [1])
+            (warning,) = hub.take_notices()
+            assert "replaced 2 rows of table p1 on node 0" in warning
+            assert hub.execute("SELECT rule FROM exdb_conflicts").fetchall() == [("reinsert",)] * 2

@@ -1,7 +1,8 @@
 """Planted bugs that `partial_replicas.py` must find: the arguments of `patch.object` for each."""
 
+from exdbsql.engine.mvcc import version_vectors
 from exdbsql.engine.mvcc.version_vectors import covers
-from exdbsql.engine.replication import shipments
+from exdbsql.engine.replication import row_merge, shipments
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.row_merge import RowMerge
 from exdbsql.schema.base.knowledge import Knowledge
@@ -9,6 +10,14 @@ from exdbsql.schema.base.knowledge import Knowledge
 _passed_on = Knowledge.passed_on
 
 BUGS = {
+    "dots have no lineage": (version_vectors, "_next_dot", lambda origin, counter, *_: (origin, counter)),
+    "updates drop the lineage": (
+        version_vectors,
+        "_next_dot",
+        lambda origin, counter, former, new: (origin, counter, new) if new and not former else (origin, counter),
+    ),
+    "updates begin a lineage": (version_vectors, "_next_dot", lambda origin, counter, *_: (origin, counter, counter)),
+    "merges are not recorded": (row_merge, "are_separate_writes", lambda *_: False),
     "a filter counts for all rows": (Knowledge, "passed_on", lambda self, _, dots=None: _passed_on(self, None, dots)),
     "evicted dots are passed on": (Knowledge, "held", property(lambda self: self.received)),
     "excluded rows count as seen": (Causality, "has_seen", lambda self, dot, row: covers(self.knowledge.bound, dot)),

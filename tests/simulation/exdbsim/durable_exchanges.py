@@ -31,9 +31,9 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.log.wal import log as engine_log
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.shipment import TableShipment
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.ddl.parser import parse_ddl

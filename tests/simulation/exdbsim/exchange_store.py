@@ -8,9 +8,9 @@ from typing import Any
 from exdbsim.checks import Violation
 from exdbsim.dot_ledger import DotLedger, Place
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.txn.write_set import key_from_wire
 from exdbsql.replication.exchange_store import ClusterExchangeStore
+from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.shipment import TableShipment
 from exdbsql.schema.base.steps import Steps
 

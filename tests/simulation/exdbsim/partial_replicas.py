@@ -1,12 +1,15 @@
 """Row filters, eviction, conflict policies, crashes, restores and DDL together (R10).
 
-Every write stores a new number, its *version*. A version is *live* until a user replaces it or it loses a conflict.
+Every write stores a new number, its *version*. A version is *live* until a user who has it replaces it, or until
+``exdb_conflicts`` shows it as a loser.
 
 1. Some node has each live version, unless a restore took its last copy.
 2. After unfiltered exchanges between all nodes, they agree, except for evicted rows, and no further row travels.
    A restore can bring back a replaced version. If a later one was evicted, no node may be left to replace it again.
 3. In a star, a site that has exchanged both ways has the hub's rows of its filter, except for those it has evicted.
 4. In a star whose rows have one writer at a time, nothing conflicts.
+5. No version is reported as a reinsert over a version from which it descends.
+6. Concurrent updates with equal results are reported.
 """
 
 import random
@@ -45,6 +48,9 @@ class PartialReplicas:
         self.has_restores, self.storage = seed % 5 < 2, "disk" if seed % 7 == 6 else "memory"
         self.versions, self.live, self.trace, self.counts = count(1), {}, [], Counter()
         self.evicted = defaultdict(set)  # versions by node and key
+        self.is_strict = seed % 11 > 7
+        self.ancestors = defaultdict(set)  # by version
+        self.own_dots = {}  # of the last write, by node and key
         self.revived = set()  # replaced versions that a restore has brought back
         self.backups, self.migrated, self.migrations = {}, Counter(), 0
 
@@ -63,7 +69,8 @@ class PartialReplicas:
             for node in self.nodes:
                 node.con.execute(
                     "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, site int, version int)"
-                    f" WITH (storage = {self.storage}, on_conflict = '{self.policy}')"
+                    f" WITH (storage = {self.storage}, on_conflict = '{self.policy}',"
+                    f" strict_conflicts = {self.is_strict})"
                 )
             actions = {self.write: 30, self.ship: 40, self.evict: 8, self.sweep: 5, self.crash: 2, self.migrate: 1}
             actions[self.restore] = 5 * self.has_restores
@@ -73,6 +80,7 @@ class PartialReplicas:
                     self.network.step()
                 self.require(not self.lost(), f"versions {self.lost()} are lost")
             self.finish()
+            self.check_equal_updates()
         return self.counts
 
     def _watched_conflicts(self, resolve):
@@ -80,8 +88,6 @@ class PartialReplicas:
             resolution = resolve(resolver, *versions)
             self.counts["conflicts"] += 1
             self.trace.append(f"  conflict: {resolution or versions}")
-            if resolution and resolution.loser and resolution.loser.row:
-                self.live.pop(resolution.loser.row[2], None)
             return resolution
 
         return watched
@@ -108,19 +114,30 @@ class PartialReplicas:
         return dict(node.con.execute(f"SELECT id, version FROM t WHERE {where}").fetchall())
 
     def lost(self):
+        for one in (one for node in self.nodes for one in dots_of(node).conflicts):
+            if one.losing_row and one.rule != "merge":
+                self.live.pop(one.losing_row[2], None)
+            if one.rule == "reinsert" and one.winning_row:
+                self.require(
+                    one.losing_row[2] not in self.ancestors[one.winning_row[2]], f"an update is reported: {one}"
+                )
         return self.live.keys() - {version for node in self.nodes for version in self.rows(node).values()}
 
     def write(self, node):
         key, site, version = self.rng.randrange(KEYS), self.rng.randrange(1, NODES), next(self.versions)
         node.engine.exchange.wait_for_installation()
         former = self.rows(node).get(key)
+        self.ancestors[version] = {former, *self.ancestors[former]}
+        # A change of a row that an exchange has brought back counts as a change of the evicted versions too.
+        is_back = dots_of(node).get(key) not in (None, self.own_dots.get((node.id, key)))
         with suppress(ConflictError):  # an exchange has reserved the key
             if former and self.rng.random() < 0.3:
                 node.con.execute("DELETE FROM t WHERE id = ?", (key,))
                 self.trace.append(f"{node.id} deletes {key} as {dots_of(node).get(key)}")
             else:
                 self.upsert(node, key, site, version)
-            for replaced in (former, *self.evicted[node.id, key]):
+            self.own_dots[node.id, key] = dots_of(node).get(key)
+            for replaced in (former, *(self.evicted[node.id, key] if is_back else ())):
                 self.live.pop(replaced, None)
 
     def upsert(self, node, key, site, version):
@@ -222,6 +239,17 @@ class PartialReplicas:
                 is_evicted = key not in rows and covers(dots_of(node).knowledge.evicted, dots_of(other).get(key))
                 is_evicted |= key not in rows and version in self.evicted[node.id, key]  # under another dot
                 self.require(is_evicted or rows.get(key) == version, f"nodes {node.id} and {other.id} differ in {key}")
+
+    def check_equal_updates(self):
+        (first, second, relay), version = self.rng.sample(self.nodes, 3), next(self.versions)
+        self.upsert(first, KEYS, 1, version)
+        self.pull(second, first)
+        for node in (first, second):
+            node.con.execute("UPDATE t SET site = site + 1 WHERE id = ?", (KEYS,))
+        self.pull(relay, first)
+        self.pull(second, relay)
+        rules = second.con.execute(f"SELECT rule = 'merge' FROM exdb_conflicts WHERE key ->> 'id' = '{KEYS}'")
+        self.require(rules.fetchall() == [(not self.is_strict,)], "equal updates merge unnoticed")
 
     def is_beyond_repair(self, holder, key, version):
         evicted = [one for node in self.nodes for one in self.evicted[node.id, key]]
