@@ -32,6 +32,7 @@ from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.disk_faults import halt, halting
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
+from exdbsql.engine.txn.idle_snapshots import IdleSnapshots
 from exdbsql.engine.txn.interruption import finish_publication
 from exdbsql.engine.txn.large.publication import must_move
 from exdbsql.engine.txn.moved_rows import record_moves
@@ -134,6 +135,7 @@ class EngineState:
         self.rehearsals: dict[bytes, Builds] = {}
         self.head: tuple[int, int] = (0, 0)
         self.snapshots = SnapshotRegistry()
+        self._idle_snapshots = IdleSnapshots()
         self.unpruned: dict[TableStore, None] = {}
         self.converting: dict[TableStore, None] = {}
         self.recent = RecentChanges()
@@ -302,9 +304,12 @@ class EngineState:
         holders = self.snapshots.holders
         if committer is not None:
             holders.pop(committer, None)
+            if self.snapshots.moving:
+                self.snapshots.moving.discard(committer)
         for store, writes in changes:
             if holders:
                 self.unpruned[store] = None
+                self._idle_snapshots.written_rows += len(writes)
                 store.keep_versions(len(writes), self.snapshots.all_open)
             else:  # every later snapshot sees this version
                 store.prune(None)
@@ -378,7 +383,7 @@ class EngineState:
                 self._prune_if_worthwhile()
 
     def _prune_if_worthwhile(self) -> None:
-        is_due = not self.snapshots.holders or not self.head[0] % _PRUNE_EVERY
+        is_due = not self.snapshots.holders or not self.head[0] % _PRUNE_EVERY or self.rebuilt_at == self.head[0]
         for store in self.unpruned:
             if is_due or store.version_count() > _FEW_CHAINS:
                 self.prune_locked()
@@ -391,14 +396,20 @@ class EngineState:
 
     def prune_locked(self) -> None:
         """Drop what no open snapshot needs; the caller holds the commit lock."""
+        self.prune_tables()
+        if self.unpruned:
+            self._idle_snapshots.release_if_due(self)
+        if self.converting:
+            self.convert_some(next(iter(self.converting)))
+
+    def prune_tables(self) -> None:
+        """Drop the row versions before the oldest floor. The caller holds the commit lock."""
         floor = self.snapshots.oldest_floor() if self.snapshots.holders else None
         kept: dict[TableStore, None] = {}
         for store in self.unpruned:
             if not store.prune(floor):
                 kept[store] = None
         self.unpruned = kept
-        if self.converting:
-            self.convert_some(next(iter(self.converting)))
 
     def convert_some(self, store: TableStore, least: int = 0) -> None:
         """Rewrite some rows of a table in `converting`, and move it to the end. The caller holds the commit lock."""
