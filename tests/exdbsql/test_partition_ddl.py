@@ -174,3 +174,9 @@ def test_a_converted_value_cannot_reference_a_detached_partition(pair):
     assert run(first, "ALTER TABLE loose ALTER k TYPE int USING 1") is None
     assert run(second, DETACH, "COMMIT") is None
     assert run(first, "COMMIT") == "23503"
+
+
+def test_detach_does_not_break_a_view_that_converts_rows(con):
+    function = "CREATE FUNCTION key_of(p) RETURNS int RETURN $1.k"
+    assert run(con, *TREE, function, "CREATE VIEW keys AS SELECT key_of(p1) FROM p1") is None
+    assert run(con, DETACH) == "0A000"

@@ -8,6 +8,7 @@ from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.partitions.bounds import stored_bound
 from exdbsql.schema.changes.partitions.copies import copy_member, copy_trigger, members_of
 from exdbsql.schema.changes.partitions.steps import Steps
+from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.conflict_policy import NO_POLICY
 from exdbsql.schema.model.ddl_actions import AddConstraint, DetachPartition
@@ -75,9 +76,21 @@ def detach(steps: Steps, parent: Table, action: DetachPartition) -> None:
         message = f'cannot complete detaching partition "{table.name}"'
         raise ProgrammingError(message, sqlstate=wrong_state, detail="There's no pending concurrent detach.")
     steps.place(table.name, None)
+    _check_views(steps.dictionary, table)
     for trigger in row_triggers(dictionary, parent.name):
         for one in subtree_of(dictionary, table):
             steps.run(DropTrigger(trigger, one.name))
+
+
+def _check_views(dictionary: "Dictionary", detached: Table) -> None:
+    """A view is stored as text, so it can no longer pass these rows as those of their former parent."""
+    for view in (view for one in subtree_of(dictionary, detached) for view in dictionary.views_reading(one.name)):
+        try:
+            resolver().resolved_query(view.query, dictionary)
+        except ProgrammingError as error:
+            message = f"cannot detach {detached.name} while view {view.name} converts its rows"
+            hint = "Cast the rows explicitly in the view."
+            raise NotSupportedError(message, detail=error.message, hint=hint) from error
 
 
 def _ordinary_table(dictionary: "Dictionary", name: str) -> Table:
