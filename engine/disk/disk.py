@@ -18,7 +18,7 @@ from itertools import count
 from pathlib import Path
 from typing import Final
 
-from exdbsql.engine.disk.binding import require_rocksdb
+from exdbsql.engine.disk.binding import HAS_ROCKSDB, require_rocksdb
 from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.disk.garbage import WORTH_BYTES, Usage
 from exdbsql.engine.disk.key_space import BATCH_KEYS, PREFIX_BYTES, Claim, KeySpace, prefix_of
@@ -84,8 +84,7 @@ class Disk:
             return self._rocks or self._open()
 
     def _open(self, saved: Path = Path(), files: Files = (), is_reader: bool = False) -> Rocks:
-        subject = f"opening the tables on disk in {saved.parent}" if files else "storing rows on disk"
-        require_rocksdb(subject, "The stored data is unchanged.", DiskError)
+        self._require_rocksdb()
         if self._remove is not None:  # an earlier attempt has failed
             self._remove()
         try:
@@ -108,6 +107,11 @@ class Disk:
             ticker.start()
         return self._rocks
 
+    def _require_rocksdb(self) -> None:
+        if not HAS_ROCKSDB:
+            subject = f"opening the tables on disk in {(self.folder or self._saved).parent}"
+            require_rocksdb(subject, "The stored data is unchanged.", DiskError)
+
     def add_ticker(self, ticker: Ticker) -> None:
         """Run a ticker while the disk is open."""
         with self._lock:
@@ -129,6 +133,7 @@ class Disk:
 
     def space(self, number: int) -> KeySpace:
         """Claim a key space of a restored copy. It may have several owners, such as two equal indexes."""
+        self._require_rocksdb()
         with self._lock:
             if (claim := self._claim_of.get(number)) is None:
                 claim = self._claim_of[number] = Claim()

@@ -45,7 +45,7 @@ def recover(engine: Database, log: WriteAheadLog, checkpoints: Checkpoints | Non
 def load_checkpoint(engine: Database, log: WriteAheadLog, chunks: Iterator[bytes]) -> str:
     """Load the chunks of the log's checkpoint into an empty engine. Return the stored start-up schema."""
     (schema,) = unpack(next(chunks, b"\x91\xa0"))
-    open_disk(engine, log)
+    open_disk(engine, log, loads_first=True)
     load(engine, chunks)
     engine.disk.drop_unclaimed()
     return str(schema)

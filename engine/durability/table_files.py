@@ -12,6 +12,7 @@ from tempfile import gettempdir
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl.definitions import adopt
+from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.saved_files import Inventory
 from exdbsql.engine.durability.image import image
@@ -21,11 +22,18 @@ from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 
-def open_disk(database: Database, log: WriteAheadLog, dictionary: Dictionary | None = None) -> None:
-    """Give an empty database the files of the checkpoint whose first record has been read, and then its definitions."""
+def open_disk(
+    database: Database, log: WriteAheadLog, dictionary: Dictionary | None = None, *, loads_first: bool = False
+) -> None:
+    """Give an empty database the files of the checkpoint whose first record has been read, and then its definitions.
+
+    A checkpoint can have files that no table uses any more. With `loads_first`, the caller promises to load the whole
+    checkpoint before it writes. Without RocksDB, the error then waits until a table claims its files.
+    """
     disk, is_reader = database.disk, isinstance(log, LogReader)
     disk.folder = Path(gettempdir(), f"exdbsql-{token_hex(8)}") if is_reader else log.folder / WORKING_TABLES
-    restore_saved(disk, log)
+    if HAS_ROCKSDB or not loads_first:
+        restore_saved(disk, log)
     if dictionary is not None:
         adopt(database, dictionary)
 
@@ -46,7 +54,7 @@ def close_disk(database: Database) -> None:
 def obsolete_bytes(disk: Disk, log: WriteAheadLog) -> int:
     """Return the size of the table files that the next checkpoint would free."""
     files = log.table_files
-    return 0 if files is None else disk.obsolete_bytes(Inventory(*unpack_tuples(files[1])))
+    return 0 if files is None or not HAS_ROCKSDB else disk.obsolete_bytes(Inventory(*unpack_tuples(files[1])))
 
 
 def capture(

@@ -9,6 +9,7 @@ import pytest
 
 import exdbsql
 from exdbsql.daemon.local_cluster import LocalCluster
+from exdbsql.engine.durability.storage import Storage
 
 HERE = Path(__file__).parent
 HIDING = [sys.executable, str(HERE / "hidden_interfaces.py")]
@@ -77,6 +78,18 @@ def test_a_folder_with_table_files_stays_unchanged_and_its_backup_opens():
     for folder in ("data", "restored"):
         with exdbsql.connect(folder) as con:
             assert con.execute(COUNT.format("t")).fetchall() == [(3000,)]
+
+
+def test_a_folder_opens_if_no_table_uses_its_table_files():
+    storage = Storage.open(Path("data"), exdbsql.load_dictionary("CREATE TABLE t (id int PRIMARY KEY, body text)"))
+    leftover = storage.engine.disk.new_space()  # as of a dropped table that is not yet collected
+    leftover.write([(b"key", b"value")])
+    storage.write_checkpoint()
+    storage.close()
+    assert list(Path("data").glob("*.tables"))
+    assert without_rocksdict("shell", "./data", "-c", FILL.format("t")).stderr == ""
+    with exdbsql.connect("data") as con:
+        assert con.execute(COUNT.format("t")).fetchall() == [(3000,)]
 
 
 class MixedCluster(LocalCluster):
