@@ -12,7 +12,6 @@ from typing import Any
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.control import CreateTableAs
-from exdbsql.common.result import ColumnInfo
 from exdbsql.engine.mvcc.memory import rows_size_function
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.codegen.function import in_numeric_context
@@ -24,7 +23,6 @@ from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import insert_rows
 from exdbsql.schema.base.identifiers import quote_name
-from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.base.stored_names import schema_of
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -34,9 +32,8 @@ from exdbsql.schema.model.printer import storage_clause
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
 from exdbsql.schema.types.collations import collate_sql
-from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
-from exdbsql.schema.types.sql_types import TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import BPCHAR, TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
 
 
@@ -60,10 +57,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
     found = [one.type for one in query.statement.columns or ()]
     kept = found if statement.on_commit is not None else [storable_type(session, one) for one in found]
-    types = [
-        stored_type_sql(new) if _has_own_text(old.element or old) else _type_text(column)
-        for column, old, new in zip(columns, found, kept, strict=True)
-    ]
+    types = [stored_type_sql(_without_bpchar(kind)) for kind in kept]
     types = [text + collate_sql(one.collation) for text, one in zip(types, query.statement.columns or (), strict=True)]
     parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
@@ -81,7 +75,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     transaction.execute_ddl(replace(made, role=session.settings.current_user))
     if pending:
         store = transaction.table(statement.name)
-        places = [at for at, column in enumerate(columns) if _is_stored_as_text(column)]
+        places = [at for at, kind in enumerate(kept) if _without_bpchar(kind) != kind]
         if pending.is_spilled:
             spill_table(transaction, store)
         for rows, _ in pending.batches():
@@ -136,19 +130,8 @@ def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[Pla
     return query, query.bind(statement.parameters)
 
 
-def _has_own_text(kind: SqlType) -> bool:
-    return is_user_defined(kind) or kind.represented_as != kind or bool(listing("types", kind.name))
-
-
-def _is_stored_as_text(column: ColumnInfo) -> bool:
-    """Whether the type is bpchar without a length, or an array of it."""
-    return column.type_name.removesuffix("[]") == "character" and column.size is None
-
-
-def _type_text(column: ColumnInfo) -> str:
-    sizes = [str(size) for size in (column.size, column.precision, column.scale) if size is not None]
-    name, brackets, _ = column.type_name.partition("[]")
-    if _is_stored_as_text(column):
-        return f"text{brackets}"
-    first, blank, zone = name.partition(" ") if name.startswith("time") else (name, "", "")
-    return f"{first}({', '.join(sizes)}){blank}{zone}{brackets}" if sizes else column.type_name
+def _without_bpchar(kind: SqlType) -> SqlType:
+    """Values of bpchar without a length are stored as text."""
+    if (kind.element or kind) != BPCHAR:
+        return kind
+    return array_of(TEXT) if kind.is_array else TEXT
