@@ -21,8 +21,9 @@ from exdbsql.engine.query.codegen.function import compile_on_demand, compile_sta
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_binding, compile_read
 from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.functions.user_functions import UserFunctions
-from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InArray, InList, InSubquery
+from exdbsql.engine.query.ir.expressions import Call, Exists, HasMatch, InArray, InList, InSubquery
 from exdbsql.engine.query.ir.plan import Join, Limit, walk
+from exdbsql.engine.query.ir.setting_dependence import reads_settings
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update
 from exdbsql.engine.query.ir.volatility import (
     called_routines,
@@ -147,6 +148,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         call=with_row_locks(call) if locked_tables(context) else call,
         read=read,
         stream=stream,
+        has_effects=Lazy(partial(_has_effects, bound, database)),
         on_demand=fast_path(_on_demand, first, variants, database),
         spooling=Lazy(lambda: variants.spooling) if variants else first.spooling,
         scanned_stores=scanned_stores(bound, database) if is_query and not locked_tables(context) else (),
@@ -318,9 +320,19 @@ def _read_of_variants(variants: Variants, *arguments: Any) -> ReadFastPath | Non
 
 def _on_demand(first: Variant, variants: Variants | None, database: Catalog) -> Run | None:
     bound = first.bound
-    acts = bound.kind == "select" and not bound.tables and has_effects(bound.query)
-    run = first.on_demand.get() if acts and not may_stream(bound, database.dictionary) else None
+    is_timed = _has_effects(bound, database) or _follows_settings(bound)
+    run = first.on_demand.get() if bound.kind == "select" and not bound.tables and is_timed else None
     return partial(variants.on_demand, run) if run and variants else run
+
+
+def _has_effects(bound: BoundStatement, database: Catalog) -> bool:
+    return has_effects(bound.query) and not may_stream(bound, database.dictionary)
+
+
+def _follows_settings(bound: BoundStatement) -> bool:
+    """System views have no snapshot, so a cursor must read them when it opens."""
+    reads_catalog = any(type(part) is Call and part.name == "system_rows" for part in walk(bound.query))
+    return reads_settings(bound.query) and not reads_catalog
 
 
 def _bounding_stores(bound: BoundStatement, database: Catalog) -> list[TableStore] | None:

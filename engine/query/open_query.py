@@ -1,4 +1,4 @@
-"""Runs a query with effects on demand, for a cursor or a loop.
+"""Runs a query that has effects or reads settings on demand, for a cursor or a loop.
 
 Its scans read the tables as they were when it was opened. Its locks and volatile calls belong to the statement that
 fetches the row, and a rollback undoes them with that statement. It cannot outlive its transaction.
@@ -7,6 +7,7 @@ fetches the row, and a rollback undoes them with that statement. It cannot outli
 from collections.abc import Collection, Iterator
 from functools import partial
 from itertools import islice
+from sys import maxsize
 from typing import Any
 
 from exdbsql.engine.mvcc.versions import Row
@@ -28,11 +29,14 @@ class OpenQuery:
         has_more: whether further rows may follow.
     """
 
-    def __init__(self, txn: Transaction, run: Run, values: tuple[Any, ...], tables: Collection[str]) -> None:
+    def __init__(
+        self, txn: Transaction, run: Run, values: tuple[Any, ...], tables: Collection[str], has_effects: bool
+    ) -> None:
         self._pin = SnapshotPin(txn._database, txn.snapshot)
-        self.tables, self.has_more = tables, True
+        self.tables, self.has_more, self.has_effects = tables, True, has_effects
         self._txn, self._start = txn, StatementStart(txn)
         self._rows: Iterator[Row] | None = in_turn(partial(run, txn, values))
+        self._start.opened_by = txn.given_values.current_user
         self._pin.hold()
 
     def fetch(self, count: int) -> list[Row]:
@@ -50,6 +54,11 @@ class OpenQuery:
         if len(batch) < count:
             self.close()
         return batch
+
+    def release_tables(self) -> None:
+        """Let DDL change the tables of a query without effects, by computing its remaining rows now."""
+        if self.tables and self._rows is not None and not self.has_effects:
+            self._rows, self.has_more, self.tables = iter(self.fetch(maxsize)), True, ()
 
     def close(self) -> None:
         """Release the snapshot and the query's memory."""

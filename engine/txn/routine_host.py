@@ -176,6 +176,9 @@ class RoutineHost(Protocol):
         """Keep a cursor open during a loop, even beyond COMMIT and ROLLBACK. Close it afterwards."""
         ...
 
+    def release_tables(self) -> None:
+        """Before DDL, complete the open queries that have no effects."""
+
     def fetched_tables(self) -> Iterable[str]:
         """The tables of the unfinished queries that cursors and loops run on demand."""
         ...

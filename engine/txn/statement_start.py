@@ -27,6 +27,8 @@ class StatementStart:
     """A position in the journal, with its snapshot. `demand` counts the rows that a cursor has asked for."""
 
     demand = _rollbacks = 0
+    opened_by = ""
+    """For a cursor, the role that needs the privileges for its query."""
     _reader: Transaction | None = None
     _written: frozenset[str] = frozenset()
 

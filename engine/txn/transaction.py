@@ -398,6 +398,8 @@ class Transaction(Reads):
             raise OperationalError(
                 "cannot change definitions in a read-only transaction", sqlstate=READ_ONLY_SQL_TRANSACTION
             )
+        if (host := self.given_values.host) is not None:
+            host.release_tables()
         self.is_plain = False
         before = self.dictionary
         self._database.execute_ddl_in(self, statement)

@@ -2,7 +2,7 @@
 
 DECLARE starts the query. If the session streams its results, FETCH computes the rows of a large result. A SCROLL cursor
 stores all rows at once. A cursor with neither SCROLL nor NO SCROLL can move backward while it has the rows that it has
-passed. Every cursor is insensitive. A query that locks rows or calls volatile routines computes only the fetched rows.
+passed. Every cursor is insensitive. A query that has effects or reads settings computes only the fetched rows.
 
 A cursor closes with its transaction. A cursor WITH HOLD survives COMMIT until CLOSE or the end of the session.
 COMMIT stores its remaining rows if they have effects, or if an error in them would have to undo writes.
@@ -232,7 +232,9 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
     if not block.autocommitting:
         plan = partial(session.try_plan, parameters=statement.parameters)
         query = keyed_query(statement.query, planned.shape, session.names, plan, in_routine=False)
-    shape, first, _, more = session.open_query(query.sql, statement.parameters, scrolls=bool(statement.scroll))
+    shape, first, _, more = session.open_query(
+        query.sql, statement.parameters, scrolls=bool(statement.scroll), holds=statement.hold
+    )
     if query.plan is not None and shape.columns:
         shown = shape.columns[: len(planned.shape.columns or ())]
         shape = planned.shape if shown == planned.shape.columns else Shape(shape.kind, shown)

@@ -12,16 +12,18 @@ from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types.value_size import memory_size
 
 _SAMPLE_ROWS: Final = 16
+_BATCH_ROWS: Final = 2000
 
 
 @lazy_dataclass(frozen=True)
 class OnDemand:
-    """The `NextPage` of a query with effects, which computes no row ahead. `fetch` runs it within the session."""
+    """The `NextPage` of an `OpenQuery`, which computes no row ahead. `fetch` runs it within the session."""
 
     query: OpenQuery
     fetch: Callable[[OpenQuery, int], list[Row]]
 
     def __call__(self, count: int = 1) -> list[Row] | None:
+        count = count if self.query.has_effects else min(count, _BATCH_ROWS)
         return self.fetch(self.query, count) if self.query.has_more else None
 
 

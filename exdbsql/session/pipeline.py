@@ -108,14 +108,16 @@ class Pipeline:
             if not outer:
                 running.started = 0.0
 
-    def open_query(self, sql: str, parameters: Parameters, *, scrolls: bool = False) -> Answer:
+    def open_query(self, sql: str, parameters: Parameters, *, scrolls: bool = False, holds: bool = False) -> Answer:
         """Like `run`, for a cursor. In a transaction block, a query with effects computes no row yet."""
         outer, self.streams.demand = self.streams.demand, None if self._block.autocommitting else 0
         was_enabled = self.streams.is_enabled
         self.streams.is_enabled &= not scrolls  # It keeps all rows, and only a complete result can be a file.
+        self.streams.follows_settings = not (scrolls or holds)
         try:
             return self.run(sql, parameters)
         finally:
+            self.streams.follows_settings = False
             self.streams.demand, self.streams.is_enabled = outer, was_enabled
 
     def _plan_or_run_utility(self, sql: str, parameters: Parameters) -> PlannedStatement | Answer:
@@ -207,7 +209,7 @@ class Pipeline:
     def _read_briefly(self, planned: PlannedStatement, parameters: Parameters) -> Answer | None:
         """Run the short form of a query. Return None if it declines, for example at a long index range."""
         block, read = self._block, planned.read
-        if read is None:
+        if read is None or self.streams.follows_settings:
             return None
         transaction = block.transaction
         if transaction is not None:
@@ -342,6 +344,7 @@ class Pipeline:
         if commits != self._block.procedure_commits:
             raise conflict
         self._before_snapshot(planned)
+        in_context = partial(in_context, self._guard.date_style.run)  # The failed attempt may have changed the style.
         return self._execute_alone(planned, call, values, in_context, conflicts)
 
     def _check_tables(self, planned: PlannedStatement, transaction: Transaction) -> None:

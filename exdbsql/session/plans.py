@@ -154,7 +154,7 @@ class SessionPlans:
     def _follow_identity(self) -> None:
         values = self._block.given_values
         values.current_user, values.session_user = self._settings.current_user, self._settings.session_user
-        values.constants.clear()
+        values.outdate_constants()
         self.use_path(self.path._replace(user=values.current_user))
 
     def choose_catalog(self) -> None:

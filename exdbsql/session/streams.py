@@ -11,6 +11,7 @@ A query with effects instead runs whole, or as an `OpenQuery` if a cursor or a p
 """
 
 from collections.abc import Iterator, Sequence
+from contextvars import copy_context
 from decimal import getcontext
 from itertools import islice
 from time import perf_counter
@@ -91,7 +92,7 @@ class RowStream:
         self._guard, self._pin, self._measured = guard, pin, measured
         self._query: tuple[Iterator[Row], PlannedStatement] | None = rows, planned
         self._has_more = True
-        self._in_context = guard.in_own_context  # the DateStyle stays that of the start
+        self._in_context = copy_context().run  # the DateStyle stays that of the start
 
     def next_batch(self) -> list[Row] | None:
         """The next rows, or None after the last. An error fails the session's transaction and ends the stream."""
@@ -129,23 +130,31 @@ class Streams:
     Attributes:
         is_enabled: whether an answer may lack rows. Only a caller that fetches the rest may set this.
         demand: how many rows a cursor or portal wants at first from the next query, or None for all.
+        follows_settings: whether the next query belongs to a cursor whose rows get the settings of each FETCH.
         is_sending: whether the current statement is still delivering a stream to the client.
     """
 
     def __init__(self, guard: ConcurrencyGuard, timer: StatementTimer, locks: SessionCoordination) -> None:
         self.demand: int | None = None
         self._locks = locks
-        self.is_enabled = self.is_sending = False
+        self.is_enabled = self.is_sending = self.follows_settings = False
         self._guard, self._timer = guard, timer
         self._open: WeakSet[RowStream] | None = None
 
     def open(self, planned: PlannedStatement, whole: Run, transaction: Transaction, values: Any) -> Any:
         """Return the first `demand` rows of a query with effects and its `OnDemand`, or else the result of `whole`."""
-        if (run := planned.on_demand(transaction, fetches_now=bool(self.demand))) is None:
+        has_effects = bool(planned.statement.has_effects.get())
+        is_lazy = has_effects or (self.follows_settings and not self._streams_tables(planned, transaction))
+        if not is_lazy or (run := planned.on_demand(transaction, fetches_now=bool(self.demand))) is None:
             return whole(transaction, values)
         run = with_output_forms(run, [column.type for column in planned.statement.columns or ()], is_lazy=True)
-        query = OpenQuery(transaction, run, values, planned.tables)
+        query = OpenQuery(transaction, run, values, planned.tables, has_effects)
         return query.fetch(self.demand) if self.demand else [], OnDemand(query, self.fetch)
+
+    def _streams_tables(self, planned: PlannedStatement, transaction: Transaction) -> bool:
+        """Unlike an `OpenQuery`, a stream need not store a large result before DDL."""
+        is_large = self.is_enabled and bool(planned.tables) and not _is_small(planned, transaction)
+        return is_large and planned.statement.stream.get() is not None
 
     def fetch(self, query: OpenQuery, count: int) -> list[Row]:
         """Compute rows of an open query, as a statement or as a part of the running one."""

@@ -51,6 +51,8 @@ def on_first_use(module: Module, label: str, code: Callable[[Frame], str], *, pe
     name = module.name(label)
     known, compute = module.companion(name, "known"), module.companion(name, "compute")
     body = Frame(module, [f"nonlocal {name}, {known}"])
+    if per_settings:  # The test of each use compares only identities, which is faster.
+        body.lines += [f"if {known} == {SETTING_STATE}:", f"    {known} = {SETTING_STATE}", f"    return {name}"]
     with as_root(body):
         body.add(f"{name}, {known} = {code(body)}, {SETTING_STATE if per_settings else True}")
     definition = Frame(module, [f"{name} = {known} = False"])
@@ -58,7 +60,7 @@ def on_first_use(module: Module, label: str, code: Callable[[Frame], str], *, pe
         definition.add(f"@{module.bind('recursive', recursive)}")
     definition.define(compute, [], body, name)
     module.deferred.append(definition.lines)
-    test = f"{known} == {SETTING_STATE}" if per_settings else known
+    test = f"{known} is {SETTING_STATE}" if per_settings else known
     return f"({name} if {test} else ({compute})())"  # `with_yield_points` does not count this form as a call.
 
 

@@ -52,7 +52,8 @@ def _each_call(compiler: ExpressionCompiler, call: Call) -> str:
     if callee is None:
         found = module.root.assign(f"routine_{call.name}", "[None]")
         finder = module.bind(f"find_{call.name}", Callee(call.routine, module.database.dictionary).find)
-        callee = module.hoisted["routine", call.routine] = f"({found}[0] or {finder}(txn, {found}))"
+        role = "" if module.pipelined.fetched is None else ", txn.statement_start.opened_by"
+        callee = module.hoisted["routine", call.routine] = f"({found}[0] or {finder}(txn, {found}{role}))"
     return compiler.call(replace(call, template=call.template.replace("routine(", f"{callee}(", 1)))
 
 

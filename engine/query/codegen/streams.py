@@ -161,7 +161,7 @@ class StreamCompiler:
         frame.lines += append_to_lists(self.module, clauses, table, key, value)
 
     def _derived(self, plan: Derived, frame: Frame, once: bool) -> list[str]:
-        if plan.lateral:
+        if plan.lateral and (used_rels(plan.plan) or not self.module.follows_settings(plan)):
             rows = self.rows.subqueries.call(plan.plan, frame, "lateral_query", "{0}")
         elif used_rels(plan.plan) or (once and frame.lines is self.module.root.lines) or differs_per_call(plan):
             source = self.rows.iterators.iterator if once else self.rows.iterators.spool
@@ -277,7 +277,9 @@ class StreamCompiler:
                 found = build(frame)
         elif used_rels((plan.right, plan.right_keys)) - provided_rels(plan.right):
             found = build(frame)
-        elif frame.lines is not self.module.root.lines and self.module.follows_settings((plan.right, plan.right_keys)):
+        elif self.module.follows_settings((plan.right, plan.right_keys)) and (
+            frame.lines is not self.module.root.lines or (isinstance(plan.right, Derived) and plan.right.lateral)
+        ):
             found = computed_per_settings(self.module, (plan.right, plan.right_keys), "right_side", build)
         elif must_wait(self.module, (plan.right, plan.right_keys)) and not _has_plain_right_side(plan):
             found = on_first_use(self.module, "right_side", build)

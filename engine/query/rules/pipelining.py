@@ -108,13 +108,7 @@ class Pipelining:
                 self._visit(node.child)
             elif isinstance(node, (Exists, Quantified, InSubquery)) and _stops_at_match(node):
                 self._visit(node.plan)
-            elif (
-                isinstance(node, Project)
-                and _alternates(node)
-                or bound.setting_changes == "expected"
-                and isinstance(node, (Project, Aggregate))
-                and reads_settings(node)
-            ):
+            elif isinstance(node, (Project, Aggregate)) and _alternates(node, bound):
                 self._visit(node.child)
         for number, _, cte in (table for node in nodes if isinstance(node, With) for table in node.ctes):
             if number in self.spooled:  # A repeated subquery has several copies of its tables.
@@ -309,9 +303,12 @@ def _discarded_input(reader: Plan) -> Plan | None:
     return None
 
 
-def _alternates(plan: Project) -> bool:
+def _alternates(plan: Project | Aggregate, bound: BoundStatement) -> bool:
     """Whether the calls of a query and of its subquery could notice if they did not take turns, row by row."""
-    return isinstance(plan.child, (Derived, Filter, Join)) and is_volatile(plan.exprs) and differs_per_call(plan.child)
+    if bound.setting_changes != "none" and reads_settings(plan):
+        return True
+    has_subquery = isinstance(plan.child, (Derived, Filter, Join))
+    return has_subquery and isinstance(plan, Project) and is_volatile(plan.exprs) and differs_per_call(plan.child)
 
 
 def _stops_at_match(node: Exists | Quantified | InSubquery) -> bool:

@@ -27,14 +27,14 @@ class Callee:
         self._routines = dictionary.routines
         self._without_session: RoutineFunction | None = None
 
-    def find(self, txn: Any, found: list[RoutineFunction | None]) -> RoutineFunction:
-        """The compiled routine. `found` keeps it for the rest of the statement."""
+    def find(self, txn: Any, found: list[RoutineFunction | None], role: str = "") -> RoutineFunction:
+        """The compiled routine. `found` keeps it for the rest of the statement. `role` replaces the current one."""
         host = None if txn is None else txn.given_values.host
         if host is None:
             function = self._without_session or self._compile_isolated(self._dictionary, self._call)
             self._without_session = function
         else:
-            user = txn.given_values.current_user
+            user = role or txn.given_values.current_user
             if user != SUPERUSER and not self._call.is_support:  # Plans do not list the calls of definitions.
                 txn.dictionary.access.require(user, self._call.routine.key, "EXECUTE")
             function = host.function(self._current(txn.dictionary))

@@ -102,6 +102,8 @@ def check_not_in_use(
     txn: "Transaction", tables: Collection[str], command: str, dictionary: Dictionary | None = None
 ) -> None:
     """Raise OperationalError 55006 if a change or an open query uses one of the tables, or it has deferred events."""
+    if (host := txn.given_values.host) is not None:
+        host.release_tables()
     active = _active_tables(txn, dictionary or txn.dictionary)
     for name in tables:
         if name in active:

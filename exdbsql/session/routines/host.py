@@ -22,6 +22,7 @@ from exdbsql.commands.result_rows import OnDemand, ResultRows
 from exdbsql.commands.syntax.control import CreateTableAs, Modes, parse_control
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.functions.output_forms import with_oids_of_names
+from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.routines.compiler import compile_block, compile_routine, compile_trigger
 from exdbsql.engine.txn.routine_host import (
     NestedStatement,
@@ -311,10 +312,17 @@ class SessionHost:
 
     def fetched_tables(self) -> Iterable[str]:
         """The tables of the unfinished queries that cursors and loops run on demand."""
-        queries = [one.rows.query for one in self._block.cursors.values()] + [
-            one.query for one in self.stack.loops if one is not None
-        ]
-        return {name for query in queries if query is not None and query.has_more for name in query.tables}
+        return {name for query in self._open_queries() for name in query.tables}
+
+    def release_tables(self) -> None:
+        """Before DDL, complete those of these queries that have no effects."""
+        for query in self._open_queries():
+            query.release_tables()
+
+    def _open_queries(self) -> list[OpenQuery]:
+        queries = [one.rows.query for one in self._block.cursors.values()]
+        queries += [one.query for one in self.stack.loops if one is not None]
+        return [query for query in queries if query is not None and query.has_more]
 
     def open_cursor(
         self,
@@ -324,7 +332,7 @@ class SessionHost:
         values: tuple[Any, ...],
         scroll: bool | None,
     ) -> str:
-        """Open a cursor of the session, and return its name. A query without effects is computed now."""
+        """Open a cursor of the session, and return its name."""
         cursors = self._block.cursors
         if name in cursors:
             raise ProgrammingError(f'cursor "{name}" already in use', sqlstate=states.DUPLICATE_CURSOR)

@@ -149,13 +149,19 @@ class NestedPlan:
             activation.subtransactions -= self._is_dynamic
 
     def open(self, txn: Transaction, values: tuple[Any, ...], *, fetches_now: bool) -> OpenQuery | None:
-        """Open a query with effects. Return None if the statement must `run` instead."""
+        """Open a query that has effects or reads settings. Return None if the statement must `run` instead."""
         if self._read_only or self.plan().on_demand(txn, fetches_now=fetches_now) is None:
             return None
         planned = self._before_run(txn)
         if len(values) != len(self.uses) or (run := planned.statement.on_demand.get()) is None:
             return None
-        return OpenQuery(txn, run, planned.literals + self.with_tables(values), planned.tables)
+        return OpenQuery(
+            txn,
+            run,
+            planned.literals + self.with_tables(values),
+            planned.tables,
+            bool(planned.statement.has_effects.get()),
+        )
 
     def _before_run(self, txn: Transaction) -> PlannedStatement:
         """Take the table locks and the snapshot, and return the plan that is valid for them."""
