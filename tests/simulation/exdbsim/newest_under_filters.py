@@ -29,7 +29,7 @@ class NewestUnderFilters(PartialReplicas):
         before = set(dots_of(node).items())
         super().write(node)
         rows = self.rows(node)
-        for key, (origin, counter) in set(dots_of(node).items()) - before:
+        for key, (origin, counter, *_) in set(dots_of(node).items()) - before:
             self.newest[key] = max(self.newest.get(key, ()), (counter, origin, rows.get(key)))
 
     def ship(self, node):
