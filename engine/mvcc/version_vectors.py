@@ -255,7 +255,7 @@ class Dots:
         untrack(self._by_key)
 
     def _assign_one(self, key: Key, dot: Dot) -> None:
-        self._log(key, dot)
+        self._add_to_block(key, dot)
         former = self._by_key.get(key)
         if former is not None and former[:2] != dot[:2]:
             self._unlog((former,))
@@ -264,7 +264,7 @@ class Dots:
             untrack(key)
         self._by_key[key] = dot
 
-    def _log(self, key: Key, dot: Dot) -> None:
+    def _add_to_block(self, key: Key, dot: Dot) -> None:
         self._block_for(dot[0], dot[1])[dot[1]] = key
         if len(dot) == 3:
             self._log_lineages((dot,))
@@ -333,7 +333,7 @@ class Dots:
         """As `record`, where an earlier `record` of the same dots was interrupted."""
         self._logs = {}
         for key, dot in self._by_key.items():
-            self._log(key, dot)
+            self._add_to_block(key, dot)
         self.record(made)
 
     def forget(self, keys: Iterable[Key]) -> None:
