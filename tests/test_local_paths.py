@@ -69,13 +69,21 @@ def test_configuration_keys(key, monkeypatch):
     assert _variable(*key) in raised.value.hint
 
 
+def valid_argument(argument):
+    return "./a.csv" if getattr(argument.type, "file_okay", True) else "."
+
+
 def command_lines():
     for name, command in main.commands.items():
         arguments = [one for one in command.params if isinstance(one, click.Argument)]
         for one in command.params:
             is_path = isinstance(one.type, click.Path | click.File) or re.search("FILE|DIR|PATH", one.metavar or "")
             if is_path or one.name in ("source", "target", "file", "folder", "path"):
-                words = ["{}" if other is one else "./a.csv" for other in arguments if other is one or other.required]
+                words = [
+                    "{}" if other is one else valid_argument(other)
+                    for other in arguments
+                    if other is one or other.required
+                ]
                 yield " ".join([name, *words, *([] if one in arguments else [one.opts[-1], "{}"])])
 
 

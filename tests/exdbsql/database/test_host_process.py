@@ -97,7 +97,7 @@ def test_negation_keeps_every_digit():
 
 
 WITHOUT_UNIX = """
-import asyncio, os, pathlib, select, signal, socket, sys, time, types, uuid, zoneinfo
+import asyncio, os, pathlib, select, signal, socket, sys, tempfile, time, types, uuid, zoneinfo
 import greenlet, msgpack, platformdirs, pydantic, regex, sqlglot
 
 for module, names in {
