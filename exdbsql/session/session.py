@@ -361,6 +361,7 @@ class Session:
         self.host.forget()
         self.prepared.clear()  # a session is part of reference cycles, so it may outlive its client for long
         self.settings.drop_custom()
+        self.block.given_values.outdate_constants()
         self.plans.choose_catalog()  # the private plans hold the temporary tables
         self._running.end()
         self._database.watch.set(self._running, Limits())
