@@ -14,7 +14,6 @@ from exdbsql.engine.query.binder.queries.group_by import GroupKeys
 from exdbsql.engine.query.binder.queries.with_clause import CommonTables
 from exdbsql.engine.query.binder.scalars import casts, rows, structures, whole_rows
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder, Methods, binding_methods
-from exdbsql.engine.query.binder.scalars.structures import element_type
 from exdbsql.engine.query.binder.system import catalog_functions, object_identifiers, system_columns, system_relations
 from exdbsql.engine.query.functions import output_forms, relative_dates, signatures
 from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
@@ -61,11 +60,6 @@ def _bound(context: StatementContext) -> dict[syntax.Node, Expr]:
 def _has_type(binder: ExpressionBinder, node: syntax.Node, wanted: SqlType) -> bool:
     bound = bound_operand(binder, node)
     return bound is not None and bound.type is not None and bound.type.name == wanted.name
-
-
-@LEVEL_1.replaces(element_type)
-def _element_without_modifiers(_: AnyFunction, common: SqlType, types: Any) -> SqlType:
-    return common.unconstrained
 
 
 @LEVEL_1.replaces(binding_methods)
@@ -204,7 +198,15 @@ def _counts_optional_row(binder: ExpressionBinder, node: syntax.Call) -> bool:
     return not (table and (table.primary_key or any(column.not_null for column in table.columns)))
 
 
+def _array(bind: Bind, binder: ExpressionBinder, node: syntax.Expression) -> Expr:
+    """An array constructor dropped the modifiers of its elements."""
+    array = bind(binder, node)
+    return replace(array, type=array.known_type.unconstrained)
+
+
 _METHODS: Final[dict[type[syntax.Expression], Callable[[Bind, ExpressionBinder, Any], Expr]]] = {
+    syntax.Array: _array,
+    syntax.ArrayQuery: _array,
     syntax.Call: _call,
     syntax.ColumnRef: _column,
     syntax.IsDistinct: _is_distinct,

@@ -15,7 +15,6 @@ from exdbsql.engine.query.library.jsonb_reading import jsonb_path
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import is_vector
 from exdbsql.schema.types.sql_types import (
@@ -56,7 +55,7 @@ def array_of_elements(binder: ExpressionBinder, node: syntax.Expression, element
     slots = ", ".join(f"{{{i}}}" for i in range(len(unified)))
     name = "array_of"
     return Call(
-        array_of(element_type(target, [one.type for one in elements])),
+        array_of(_element_type(target, [one.type for one in elements])),
         False,
         "array",
         f"{name}({slots})",
@@ -66,8 +65,7 @@ def array_of_elements(binder: ExpressionBinder, node: syntax.Expression, element
     )
 
 
-@overridable
-def element_type(common: SqlType, types: list[SqlType | None]) -> SqlType:
+def _element_type(common: SqlType, types: list[SqlType | None]) -> SqlType:
     """The element type of an array constructor. It keeps the modifiers that all elements share."""
     first = types[0] if len(set(types)) == 1 else None
     return first if first is not None and first.unconstrained == common.unconstrained else common.unconstrained
@@ -82,7 +80,7 @@ def array_of_query(binder: ExpressionBinder, query: syntax.Query) -> Expr:
     """The values of a query's only column, as an array."""
     plan = binder.query(query)
     column = binder.one_column(plan, query)
-    return ScalarSubquery(array_of(element_type(column.known_type, [column.type])), False, plan, whole=True)
+    return ScalarSubquery(array_of(_element_type(column.known_type, [column.type])), False, plan, whole=True)
 
 
 def subscript(binder: ExpressionBinder, node: syntax.Subscript) -> Expr:
