@@ -50,7 +50,7 @@ def old_snapshot_after_ddl(d):
 def definition_parsed_under_new_type(d):
     """Defaults, checks and index predicates are stored as text, so their literals take a column's new type."""
     retyped = re.search(r"ALTER TABLE .* TYPE ", d.statement)
-    return retyped and (d.expected.sqlstate == "42883" or (d.actual.sqlstate == "22P02" != d.expected.sqlstate))
+    return retyped and (d.expected.sqlstate == "42883" or d.actual.sqlstate in ("42883", "22P02"))
 
 
 @known
@@ -64,3 +64,21 @@ def first_of_several_mistakes(d):
     """A statement that DDL has broken twice reports the other mistake, because SET is bound before WHERE."""
     states = {d.expected.sqlstate, d.actual.sqlstate}
     return len(states) == 2 and states <= {"42703", "42883", "42804", "22P02", "22007", "22008", "428C9"}
+
+
+@known
+def foreign_key_between_number_types(d):
+    """Any number type can reference any other (docs/definitions.md). PostgreSQL needs an implicit cast."""
+    types = r"incompatible types: (numeric|real|double precision) and (\w*int\w*|numeric|amount)\."
+    return re.search(types, d.expected.message) and not d.actual.sqlstate.startswith("42")
+
+
+@known
+def generated_column_in_transition_table(d):
+    """A fault of PostgreSQL 15: it is NULL for a row that was routed to a partition with another column order."""
+    program = "\n".join(d.steps)
+    causes = ("PARTITION BY", "GENERATED ALWAYS", "REFERENCING NEW")
+    if d.statement != "TABLE audit" or not all(cause in program for cause in causes):
+        return False
+    expected, actual = (sorted(re.sub(r"\d+\.0\b", "", str(row)) for row in one.rows) for one in (d.expected, d.actual))
+    return expected == actual

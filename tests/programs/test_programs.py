@@ -1,0 +1,51 @@
+"""Generated programs agree with PostgreSQL, and the comparison notices faults."""
+
+from contextlib import closing
+
+import pytest
+
+from . import servers
+from .runner import Comparison
+from .shrinking import shrink
+from .upgrades import Upgrade
+
+
+@pytest.fixture
+def postgresql():
+    if not servers.POSTGRESQL:
+        pytest.skip("EXDBSQL_POSTGRESQL is not set")
+    with closing(servers.PostgreSQL()) as server:
+        yield server
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("target", "seeds"), [("node", [1, 2, 3, 10]), ("cluster", [4, 20])])
+def test_programs_agree_with_postgresql(postgresql, target, seeds):
+    with closing(Comparison(postgresql, servers.Target(target))) as comparison:
+        for seed in seeds:
+            _, failure = comparison.generate(seed, 250)
+            assert failure is None, f"python -m tests.programs {seed} --target {target}\n{failure}"
+    assert comparison.counts["succeeded"] > 0.8 * comparison.counts["statements"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [0, 5, 2, 11])
+def test_the_folder_of_a_release_opens(postgresql, seed):
+    upgrade = Upgrade(postgresql)
+    _, failure = upgrade.generate(seed, 250)
+    assert failure is None, f"python -m tests.programs {seed} --target releases\n{failure}"
+    assert upgrade.counts["rows"] > 0
+
+
+@pytest.mark.slow
+def test_a_seed_determines_the_program_and_other_rows_are_noticed(postgresql):
+    with closing(Comparison(postgresql, servers.Target("node"))) as comparison:
+        assert comparison.generate(1, 60) == comparison.generate(1, 60) != comparison.generate(2, 60)
+        steps, failure = comparison.replay(["BEGIN", "CREATE TABLE t AS SELECT version()", "COMMIT", "DROP TABLE t"])
+    assert (steps[-1], failure.kind) == ("COMMIT", "difference in TABLE: result for result")
+
+
+def test_shrinking_keeps_only_the_needed_steps():
+    steps = [f"DELETE FROM t{number}" for number in range(100)]
+    needed = [steps[3], steps[40], steps[41]]
+    assert shrink(steps, lambda candidate: set(needed) <= set(candidate), 100) == needed
