@@ -37,6 +37,7 @@ from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
+from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDomain,
@@ -79,7 +80,7 @@ from exdbsql.schema.model.optional_parts import SESSION_PARTS
 from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.stored_calls import calls_in
-from exdbsql.schema.model.table import OnCommit, View
+from exdbsql.schema.model.table import ForeignKey, OnCommit, View
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
 
 if TYPE_CHECKING:
@@ -96,8 +97,10 @@ def for_temporary(statement: DdlStatement, below: Dictionary) -> DdlStatement | 
         NotSupportedError: the statement names objects of both sorts.
     """
     match statement:
-        case CreateTable():
-            _check_parents(statement, below)
+        case CreateTable(table):
+            _check_parents(table.foreign_keys, below, is_temporary=table.is_temporary)
+        case AlterTable():
+            _check_parents(_added_foreign_keys(statement), below, is_temporary=is_temporary_name(statement.name))
         case CreateSequence(name) if statement.is_temporary or is_temporary_name(name):
             return replace(statement, name=temporary_name(name), is_temporary=True)
         case CreateView(view):
@@ -168,13 +171,16 @@ def _changes_used_type(statement: DdlStatement, own: Dictionary) -> bool:
     return any(dependents_of(name, own) for name in names)
 
 
-def _check_parents(statement: CreateTable, below: Dictionary) -> None:
-    table = statement.table
-    if any(
-        key.parent in below.tables if table.is_temporary else is_temporary_name(key.parent)
-        for key in table.foreign_keys
-    ):
-        sort = "temporary" if table.is_temporary else "permanent"
+def _added_foreign_keys(statement: AlterTable) -> Iterable[ForeignKey]:
+    for action in statement.actions:
+        for one in action.constraints if isinstance(action, AddColumn) else (action,):
+            if isinstance(one, AddConstraint) and isinstance(one.constraint, ForeignKey):
+                yield one.constraint
+
+
+def _check_parents(keys: Iterable[ForeignKey], below: Dictionary, *, is_temporary: bool) -> None:
+    if any(key.parent in below.tables if is_temporary else is_temporary_name(key.parent) for key in keys):
+        sort = "temporary" if is_temporary else "permanent"
         raise ProgrammingError(
             f"constraints on {sort} tables may reference only {sort} tables", sqlstate=INVALID_TABLE_DEFINITION
         )
