@@ -3,10 +3,13 @@
 import re
 from dataclasses import dataclass
 
+from . import values
 from .sessions import Outcome
 
 KNOWN = []
 ROW_ERRORS = ("21000", "22", "23", "44000", "P0001")
+DEFAULT_SURVIVES_NEW_TYPE = (*values.NUMBERS, "text", "character varying(200)")
+"""The text of other defaults can silently give another value under a new type, so programs drop them first."""
 
 
 @dataclass
@@ -50,7 +53,7 @@ def old_snapshot_after_ddl(d):
 def definition_parsed_under_new_type(d):
     """Defaults, checks and index predicates are stored as text, so their literals take a column's new type."""
     retyped = re.search(r"ALTER TABLE .* TYPE ", d.statement)
-    return retyped and (d.expected.sqlstate == "42883" or d.actual.sqlstate in ("42883", "22P02"))
+    return retyped and (d.expected.sqlstate in ("42883", "42P17") or d.actual.sqlstate in ("42883", "22P02"))
 
 
 @known
@@ -82,3 +85,17 @@ def generated_column_in_transition_table(d):
         return False
     expected, actual = (sorted(re.sub(r"\d+\.0\b", "", str(row)) for row in one.rows) for one in (d.expected, d.actual))
     return expected == actual
+
+
+@known
+def padding_in_foreign_key(d):
+    """A foreign key compares `char(n)` with its padding (docs/definitions.md), which certification must repeat."""
+    has_padded_key = re.search(r"\d  +\) is not present", d.actual.message)
+    is_retyped = re.search(r"TYPE (text|character)", d.statement)
+    return d.actual.sqlstate == "23503" and (has_padded_key or is_retyped)
+
+
+@known
+def index_method_for_any_type(d):
+    """GIN and GiST accept every built-in type that has an order (docs/indexes.md)."""
+    return 'has no default operator class for access method "gi' in d.expected.message

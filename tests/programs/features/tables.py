@@ -3,6 +3,7 @@
 from .. import values
 from ..catalog import Column
 from ..generator import feature, listed
+from ..known import DEFAULT_SURVIVES_NEW_TYPE
 from .changes import copy, insert
 
 MOST_TABLES = 4
@@ -96,13 +97,16 @@ def drop_column(g, table):
 
 def change_type(g, table):
     column = _plain_column(g, table)
-    if not column.is_unique and g.chance(0.25):
+    may_use = table.kind != "p"  # PostgreSQL 15 can read the wrong column of a partition in USING.
+    if may_use and not column.is_unique and g.chance(0.25):
         new = Column(column.name, g.type())
+        g.need(new.type != column.type)
         using = f"CASE WHEN {g.condition(table)} THEN {g.constant(new)}::{new.type} ELSE {g.constant(new)} END"
         return f"ALTER {column} DROP DEFAULT, ALTER {column} TYPE {new.type} USING {using}"
-    family = next((family for family in values.FAMILIES if column.type in family), [column.type])
-    new = "text" if g.chance(0.3) else g.choice(family)
-    return f"ALTER {column} TYPE {new}{g.maybe(f' USING {column}::{new}', 0.3)}"
+    family = next((family for family in values.FAMILIES if column.type in family), values.STRINGS[:2])
+    new = g.pick(each for each in (*family, "text", "text") if each != column.type)
+    first = "" if column.type in DEFAULT_SURVIVES_NEW_TYPE else f"ALTER {column} DROP DEFAULT, "
+    return f"{first}ALTER {column} TYPE {new}{g.maybe(f' USING {column}::{new}', 0.3 * may_use)}"
 
 
 def change_column(g, table):
