@@ -55,14 +55,20 @@ if TYPE_CHECKING:
 
 
 Savepoint: TypeAlias = tuple[
-    Deferral, int, PrivateCatalog | None, PrivateCatalog | None, frozenset[TableStore], DeferredEvents | None
+    Deferral,
+    int,
+    PrivateCatalog | None,
+    PrivateCatalog | None,
+    frozenset[TableStore],
+    DeferredEvents | None,
+    tuple[TableStore, ...],
 ]
 """A position in the journal, with the immutable state there. It is a plain tuple because many statements take one."""
 
 
 def initial_savepoint(temporary: PrivateCatalog | None) -> Savepoint:
     """The savepoint of a transaction that has not begun."""
-    return AS_DEFINED, 0, None, temporary, frozenset(), None
+    return AS_DEFINED, 0, None, temporary, frozenset(), None, ()
 
 
 def with_deferral_of(mark: Savepoint, other: Savepoint) -> Savepoint:
@@ -303,26 +309,33 @@ class Transaction(Reads):
             self.journal, position = Journal(), 0
         else:
             position = self.journal.position
-        return self.deferral, position, self.catalog, self.temporary, self.emptied, self.deferred_events
+        written = () if self.catalog is None else tuple(self.by_table)
+        return self.deferral, position, self.catalog, self.temporary, self.emptied, self.deferred_events, written
 
     def rollback_to(self, mark: Savepoint) -> None:
         """Undo all changes since `mark`, which stays valid."""
-        deferral, position, catalog, temporary, emptied, deferred_events = mark
+        deferral, position, catalog, temporary, emptied, deferred_events, written = mark
         self.await_release()
         self.open_journal().undo_to(position)
         self.deferral, self.deferred_events = deferral, deferred_events
         if self.catalog is not catalog:
-            self.discard_writes_outside(catalog)
+            self._discard_writes_outside(catalog, frozenset(written))
         self.catalog, self.emptied = catalog, emptied
         self.has_unlisted_reads |= catalog is None
         self.temporary = temporary
 
-    def discard_writes_outside(self, catalog: PrivateCatalog | None) -> None:
-        """After DDL is undone, drop the writes to uncommitted tables that `catalog` lacks."""
+    def _discard_writes_outside(self, catalog: PrivateCatalog | None, earlier: frozenset[TableStore]) -> None:
+        """After DDL is undone, drop the writes to uncommitted tables that `catalog` lacks.
+
+        Those to the `earlier` tables stay, because an outer savepoint can restore a table that `catalog` has replaced.
+        """
         self.by_table = {
             store: overlay
             for store, overlay in self.by_table.items()
-            if store.is_committed or store.definition.is_temporary or (catalog and catalog.has_store(store))
+            if store.is_committed
+            or store.definition.is_temporary
+            or store in earlier
+            or (catalog and catalog.has_store(store))
         }
 
     @property
