@@ -1,7 +1,23 @@
 """Transaction blocks, savepoints, sessions and an old snapshot."""
 
 from ..generator import feature
+from .changes import delete, insert, truncate, update
+from .constraints import add_key, create_index
 from .queries import select
+from .tables import alter_table, rename_column, rename_relation
+
+MIGRATION = [
+    insert,
+    update,
+    update,
+    delete,
+    truncate,
+    add_key,
+    create_index,
+    rename_column,
+    rename_relation,
+    *[alter_table] * 5,
+]
 
 
 @feature(50, in_transaction=False)
@@ -27,6 +43,15 @@ def leave_savepoint(g):
     name = g.pick(g.savepoints)
     del g.savepoints[g.savepoints.index(name) :]
     return f"{g.choice(['ROLLBACK TO', 'ROLLBACK TO', 'RELEASE'])} {name}"
+
+
+@feature(3, in_transaction=True)
+def migrate(g):
+    """Changes of rows and definitions in close succession, within nested savepoints."""
+    for _ in range(g.randint(3, 8)):
+        yield g.choice(MIGRATION)(g)
+        if g.chance(0.5):
+            yield leave_savepoint(g) if g.savepoints and g.chance(0.5) else savepoint(g)
 
 
 @feature(0.5, in_transaction=True)
