@@ -4,11 +4,12 @@ python -m tests.soak            from a random seed on
 python -m tests.soak SEED       from this one on
 python -m tests.soak SEED 3     so many rounds of it
 
-A round runs the simulated cluster, the property tests (hypothesis, with the profile ``soak``), random SQL, and hostile statements. What fails
-is told with the command that does it again; the exit code is 1 then.
+A round runs the simulated cluster, the property tests (hypothesis, with the profile ``soak``), random SQL, hostile
+statements and, with EXDBSQL_POSTGRESQL, whole programs. A failure prints its command, and sets the exit code to 1.
 """
 
 import itertools
+import os
 import subprocess
 import sys
 import time
@@ -21,7 +22,7 @@ sys.path.insert(0, str(ROOT / "tests" / "simulation"))
 
 from exdbsim.runs import KINDS
 
-SIMULATED, EXCHANGES, OF_EACH_KIND, DIFFERENTIAL, HOSTILE = 400, 60, 4, 5, 5
+SIMULATED, EXCHANGES, OF_EACH_KIND, DIFFERENTIAL, HOSTILE, PROGRAMS = 400, 60, 4, 5, 5, 32
 """Seeds of a round."""
 
 
@@ -36,6 +37,8 @@ def commands(seed: int) -> Iterator[list[str]]:
     yield [*python, "pytest", "-q", "--timeout=0", "-p", "no:cacheprovider", *properties]
     yield [*python, "tests.differential", str(seed), str(seed + DIFFERENTIAL - 1)]
     yield [*python, "tests.hostile", str(seed), str(seed + HOSTILE - 1)]
+    for target in ("node", "disk", "cluster", "releases") if os.environ.get("EXDBSQL_POSTGRESQL") else ():
+        yield [*python, "tests.programs", str(seed), str(seed + PROGRAMS - 1), "--target", target]
 
 
 def main(arguments: list[str]) -> int:
