@@ -110,7 +110,7 @@ class StatementContext:
     pin_literals: bool = False
     only_checks: bool = False
     has_queries_in_from: bool = False
-    reads_system_columns: bool = False
+    reads_xmin: bool = False
     mixes_padding: bool = False
     name_log: NameLog | None = None
     layout: Layout | None = None
@@ -318,7 +318,7 @@ class StatementContext:
         """Take the counters, tables and requirements of a result of `for_stored_text`."""
         self.next_rel, self.next_cte = inner.next_rel, inner.next_cte
         self.has_queries_in_from |= inner.has_queries_in_from
-        self.reads_system_columns |= inner.reads_system_columns
+        self.reads_xmin |= inner.reads_xmin
         self.tables.update(inner.tables)
         self.requirements += [one._replace(role=inner.role) if one.role is None else one for one in inner.requirements]
 

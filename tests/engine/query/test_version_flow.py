@@ -12,6 +12,10 @@ SETUP = (
     "CREATE TABLE t (id int PRIMARY KEY, n int)",
     "INSERT INTO t VALUES (1, 0), (2, 0), (3, 0)",
     f"CREATE VIEW v AS {ROWS}",
+    "CREATE TABLE p (k int PRIMARY KEY, id int) PARTITION BY RANGE (k)",
+    "CREATE TABLE p1 PARTITION OF p DEFAULT",
+    "INSERT INTO p VALUES (1, 1), (2, 1), (3, 2)",
+    "CREATE VIEW joined AS SELECT k, x FROM p JOIN v USING (id)",
     f"CREATE FUNCTION in_sql() {TABLE} STABLE LANGUAGE sql AS 'TABLE v'",
     f"CREATE FUNCTION queried() {TABLE} LANGUAGE plpgsql AS 'BEGIN RETURN QUERY {ROWS}; END'",
     f"""CREATE FUNCTION looped() {TABLE} LANGUAGE plpgsql AS
@@ -117,8 +121,52 @@ def test_changes(con):
     assert "xmin" in outcome(con, "MERGE INTO t USING v ON v.id = t.id WHEN MATCHED AND x < 700 THEN DELETE")
 
 
-def test_a_range_of_pages_through_a_subquery(con):
-    query = "SELECT id FROM (SELECT id, ctid AS place FROM t) s WHERE place "
-    assert "ctid" in outcome(con, query + "BETWEEN '(0,0)' AND '(9,0)'")
-    assert "ctid" in outcome(con, query + "< '(9,0)'::tid")
-    assert outcome(con, query + "> '(0,0)' ORDER BY place") == [1, 2, 3]
+@pytest.mark.parametrize(
+    "condition",
+    [
+        "(n, xmin) IN (SELECT n, xmin FROM t)",
+        "id IN (1, 2, 3) AND xmin IN (SELECT xmin FROM t WHERE id IN (1, 2, 3))",
+        "id = ANY('{1,2,3}') AND xmin IN (SELECT xmin FROM t WHERE id = ANY('{1,2,3}'))",
+        "id = ANY(ARRAY[1, 2, 3]) AND xmin IN (SELECT xmin FROM t WHERE id = ANY(ARRAY[1, 2, 3]))",
+    ],
+)
+def test_optimistic_locking_needs_no_declared_key(con, condition):
+    assert outcome(con, f"UPDATE t SET n = 0 WHERE {condition} RETURNING id") == [1, 2, 3]
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT id FROM v WHERE x > 0 AND greatest(x, 0) >= 0",
+        "SELECT id FROM v WHERE (x << 32 | x) + x % 1000 <> -1",
+        "SELECT id FROM v WHERE length(v::text) > 1",
+        "SELECT id FROM v WHERE (SELECT sum(x) <> -1 AND cardinality(array_agg(x)) > 1 FROM v)",
+        "SELECT min(id) FROM v GROUP BY md5(id || ':' || x)",
+        "SELECT k FROM joined GROUP BY k, x ORDER BY k, x",
+        "SELECT k FROM joined a JOIN joined b USING (k, x)",
+        "SELECT k FROM p WHERE (k, xmin) IN (SELECT k, xmin FROM p1)",
+    ],
+)
+def test_uses_that_need_no_transaction_id(con, sql):
+    assert outcome(con, sql) == [1, 2, 3]
+
+
+@pytest.mark.parametrize(
+    "sql",
+    [
+        "SELECT id FROM v ORDER BY (x, id)",
+        "SELECT id FROM v ORDER BY x || ':' || id",
+        "SELECT id FROM v ORDER BY x * 10 + id",
+        "SELECT id FROM v WHERE x > 0 AND greatest(x, 0) >= 700",
+        "SELECT 1 FROM joined a JOIN joined b USING (x)",
+        "DELETE FROM t USING v WHERE t.n = v.n AND t.id < v.id AND xmin::text = x::text",
+    ],
+)
+def test_uses_that_need_a_transaction_id(con, sql):
+    assert "xmin" in outcome(con, sql)
+
+
+def test_a_batch_ends_at_the_ctid_of_a_row(con):
+    rows = "(SELECT id, ctid AS place FROM t) s"
+    (first, _), (second, bound), _ = con.execute(f"SELECT id, place::text FROM {rows} ORDER BY s.place")
+    assert outcome(con, f"SELECT id FROM {rows} WHERE place <= '{bound}'") == sorted([first, second])

@@ -73,8 +73,8 @@ def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
         if source.system.xmax is None:
             raise context.unsupported(node, "xmax outside the RETURNING clause of INSERT or UPDATE")
         return source.system.xmax
-    context.reads_system_columns = True
     if name == "xmin":
+        context.reads_xmin = True
         return _version(context, source, source.system)
     _check_identifier_use(context, node)
     key = key_of(source)

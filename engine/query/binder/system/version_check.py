@@ -35,7 +35,7 @@ _WORD: Final = re.compile(r"\w+")
 def check_versions(context: StatementContext, parts: Parts, bind: Bind) -> None:
     """Raise 0A000 if a statement takes ``xmin`` for a transaction ID. `bind` binds the statements of functions."""
     calls = any(one.privilege == "EXECUTE" for one in context.requirements)
-    if context.reads_system_columns or (calls and len(_version_words(context.dictionary)) > 1):
+    if context.reads_xmin or (calls and len(_version_words(context.dictionary)) > 1):
         VersionFlow(context, _Functions(bind).result).statement(*parts)
 
 

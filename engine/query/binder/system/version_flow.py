@@ -1,9 +1,9 @@
 """Follows ``xmin`` through a bound statement, and rejects the uses that need a real transaction ID.
 
-1. A version may be returned, stored, converted, and tested for equality with a given value.
+1. A version may be returned, stored, and tested for equality with a given value. What is computed from it is a version.
 2. It may be compared with another version only if both belong to the same row.
 3. It may be sorted or grouped only beside a key of its row, where it decides nothing.
-4. It takes no part in arithmetic or inequalities, and never meets a transaction ID.
+4. It takes part in no inequality except a test of its sign, and never meets a transaction ID.
 """
 
 from __future__ import annotations
@@ -23,9 +23,11 @@ from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, XID
 
 _TRANSACTION_FUNCTIONS: Final = re.compile("txid|xact|snapshot")
-_ARITHMETIC: Final = re.compile(
-    r"[-+*/%^&|#]|<<|>>|[<>]=?( A..)?|age|greatest|least|mod|div|width_bucket|(int.|num)range"
-)
+_ORDERING: Final = re.compile(r"[<>]=?( A..)?|age|greatest|least|width_bucket|(int.|num)range")
+_SIZES: Final = re.compile(r".*length|cardinality|array_(upper|lower|ndims)|pg_column_size")
+_KEEP_IDENTITY: Final = ("cast", "rtrim", "btrim", "lower", "upper", "md5")
+_IGNORE_ORDER: Final = re.compile("count|sum|bit_xor|.*agg.*")
+"""The aggregates that do not compare their inputs. A sum of versions serves as a checksum."""
 _TRANSACTION: Final = Cell(Row("", ()), XMIN)
 """A transaction ID counts as the version of a row that is no other row."""
 
@@ -71,12 +73,8 @@ class VersionFlow:
         caller: VersionFlow | None = None,
         parameters: Sequence[Value] = (),
     ) -> None:
-        self.context, self._called, self._caller, self._parameters = (
-            context,
-            called,
-            caller,
-            dict(enumerate(parameters)),
-        )
+        self.context, self._called, self._caller = context, called, caller
+        self._parameters = dict(enumerate(parameters))
         self._identity: RowIdentity = caller._identity if caller else RowIdentity(context)
         self._uses: count[int] = caller._uses if caller else count()
         self._compared: list[tuple[Row, Row]] = []
@@ -108,16 +106,20 @@ class VersionFlow:
         cells = [cell for key in keys for cell, _ in key]
         self._require(all(self._identity.identifies(cells, row) for row in versions(*keys)))
 
-    def _sort(self, keys: Sequence[Value]) -> None:
-        for at, key in enumerate(keys):
-            if rows := versions(key):
-                self._require(at > 0 or len(rows) == 1)
-                self._group(keys[: at + 1])
+    def _sort(self, keys: Sequence[Value], group: Sequence[Value] = ()) -> None:
+        """Check an order within each group. A record sorts by its fields."""
+        self._group(group)
+        earlier, whole = list(group), record(keys)
+        for path in sorted({one.path for one in whole}):
+            key = frozenset(one for one in whole if one.path == path)
+            self._require(bool(earlier) or len(versions(key)) <= 1)
+            earlier.append(key)
+            self._group(earlier)
 
     def _distinct(self, columns: Sequence[Value]) -> None:
         """Beside other columns, duplicates usually come from a join, and then have equal versions."""
         if len(columns) == 1:
-            self._sort(columns)
+            (self._group if any(one.path for one in columns[0]) else self._sort)(columns)
 
     def _equal(self, left: Value, right: Value) -> None:
         pairs = [(a.cell, b.cell) for a, b in product(left, right) if a.path == b.path]
@@ -177,6 +179,7 @@ class VersionFlow:
         self._outputs(node.source)
         if not node.row.is_view:
             row = Row(node.row.table.name, ()) if isinstance(node, Insert) else self._rows[node.target_rel]
+            self._identity.single.add(row)
             conflict = node.conflict if isinstance(node, Insert) else None
             for rel in (node.row.row_rel, *((conflict.old_rel, conflict.excluded_rel) if conflict else ())):
                 self._scan(rel, row)
@@ -184,8 +187,8 @@ class VersionFlow:
         return self._values(node.returning.exprs if node.returning else ())
 
     def _scan(self, rel: int, row: Row) -> None:
-        width = len(self.context.dictionary.tables[row.table].columns)
-        self._rows[rel], self._rels[rel] = row, [frozenset({Trace(Cell(row, at))}) for at in range(width)]
+        names = self.context.dictionary.tables[row.table].column_names
+        self._rows[rel], self._rels[rel] = row, [frozenset({Trace(Cell(row, name))}) for name in names]
 
     @recursive
     def _stream(self, node: p.Plan) -> None:
@@ -233,6 +236,9 @@ class VersionFlow:
         for one in (part for condition in conditions for part in e.conjuncts(condition)):
             if not (isinstance(one, e.Compare) and one.op == "=="):
                 self._value(one)
+                match one:
+                    case e.InList(arg=arg) | e.Call(name="== ANY", args=(arg, _)):
+                        self._identity.listed |= {cell for cell, _ in self._value(arg)}
                 continue
             left, right = self._value(one.left), self._value(one.right)
             self._equal(left, right)
@@ -244,14 +250,14 @@ class VersionFlow:
     def _aggregate(self, call: p.AggregateCall, keys: Sequence[Value]) -> Value:
         args = self._values(call.args)
         self._parts((call.condition, call.direct))
-        self._sort([*keys, *self._values(key.expr for key in call.order)])
-        if call.distinct or not (call.name == "count" or "agg" in call.name):
+        self._sort(self._values(key.expr for key in call.order), keys)
+        if call.distinct or not _IGNORE_ORDER.fullmatch(call.name):
             self._group([*keys, *args])
         return NOTHING if call.name == "count" or "json" in call.name else _computed(*args)
 
     def _window(self, call: p.WindowCall) -> Value:
         keys = self._values(call.spec.partition)
-        self._sort([record(keys), *self._values(key.expr for key in call.spec.order)])
+        self._sort(self._values(key.expr for key in call.spec.order), keys)
         value = self._aggregate(call.aggregate, keys) if call.aggregate else _computed(*self._values(call.args))
         return frozenset(map(self._in_next_use, value))
 
@@ -304,9 +310,8 @@ class VersionFlow:
                 return record(self._outputs(node.plan))
             case e.Compare():
                 left, right = self._value(node.left), self._value(node.right)
-                self._compare(node.op, left, right)
-                if node.op[0] in "<>":
-                    self._check_upper_bound(*((left, node.right) if node.op[0] == "<" else (right, node.left)))
+                if node.op[0] not in "<>" or not self._tests_sign((node.left, node.right), left, right):
+                    self._compare(node.op, left, right)
             case e.IsDistinct():
                 self._compare("==" if node.negated else "!=", self._value(node.left), self._value(node.right))
             case e.Quantified():
@@ -324,15 +329,21 @@ class VersionFlow:
     def _compare(self, op: str, left: Value, right: Value) -> None:
         if op == "==":
             self._equal(left, right)
-        elif op == "!=":
-            self._equal(_computed(left), _computed(right))
-        else:
-            self._require(not versions(left, right))
+            return
+        self._require(op == "!=" or not versions(left, right))
+        self._equal(_computed(left), _computed(right))
+        for (one, _), (other, _) in product(left, right):
+            if one.column == other.column != XMIN:
+                self._identity.apart.add(frozenset((one.row, other.row)))
 
-    def _check_upper_bound(self, value: Value, bound: e.Expr) -> None:
-        """A program that divides a table by its pages would miss the rows after the last one."""
-        if any(cell.column == CTID for cell, _ in value) and self.context.constant_text(bound) is not None:
-            raise self.context.unsupported(None, "a range of ctid values")
+    def _tests_sign(self, operands: Sequence[e.Expr], *values: Value) -> bool:
+        """Whether a version meets only the constant 0, which is below all transaction IDs too."""
+        return bool(versions(*values)) and len(operands) == 2 and any(map(self._is_zero, operands))
+
+    def _is_zero(self, node: e.Expr) -> bool:
+        while isinstance(node, e.Call) and node.name == "cast":
+            node = node.args[0]
+        return node.value == 0 if isinstance(node, e.Const) else self.context.constant_text(node) == "0"
 
     def _call(self, node: e.Call, args: list[Value]) -> Value:
         name, kind = node.name, node.known_type
@@ -343,19 +354,21 @@ class VersionFlow:
             return frozenset(Trace(Cell(row, XMIN if name == "xmin" else CTID)) for row in rows)
         if name in ("field", "row") and (position := re.search(r"\[(\d+)\]$", node.template)):
             return field(args[0], int(position[1]))
-        if name in ("record", "row"):
+        if name in ("record", "row", "||", "concat", "concat_ws"):
             return record(args)
-        if name in ("cast", "rtrim") or "record_fields" in dict(node.names):
+        if name in _KEEP_IDENTITY or "record_fields" in dict(node.names):
             return args[0]
         if _TRANSACTION_FUNCTIONS.search(name):
             self._require(not versions(*args))
             return frozenset({Trace(_TRANSACTION)})
         if kind.is_json and (len(args) != 1 or any(one.path for one in args[0])):
             return NOTHING  # The other members of a document must remain usable.
-        if _ARITHMETIC.fullmatch(name):
-            self._require(not versions(*args))
+        if _SIZES.fullmatch(name):
+            return NOTHING
+        if name == "-" or (_ORDERING.fullmatch(name) and not self._tests_sign(node.args, *args)):
+            self._require(not versions(*args))  # The sign of a difference is an inequality.
         if kind == BOOLEAN and len(args) == 2:
-            self._compare("!=", *args)
+            self._equal(*map(_computed, args))
         return NOTHING if kind == BOOLEAN else _computed(*args)
 
 
