@@ -109,7 +109,9 @@ class MixedCluster(LocalCluster):
     def pin_leader(self, node):
         """Make `node` the only member with a rank, so that it leads and no delay causes another election."""
         with self.connect(node) as con:
-            for other in sorted(range(3), key=lambda other: other != node):
+            leaders = [row[0] for row in con.execute("SHOW NODES") if "leader" in row]
+            # The leader loses its rank last, because no rank can change during the election that follows.
+            for other in sorted(range(3), key=lambda other: (other != node, other in leaders)):
                 con.execute(f"ALTER CLUSTER NODE {other} RANK {int(other == node)}")
             former = next((row[0] for row in con.execute("SHOW NODES") if "leader" in row), node)
             if former != node:
