@@ -10,7 +10,9 @@ import re
 import subprocess
 from collections import defaultdict
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from statistics import median
@@ -67,14 +69,14 @@ def summary(name: str, starts: list[list[Pair]]) -> str:
 
 def compare(section: Section, source: Path, starts: int, seconds: float) -> Iterator[str]:
     found = defaultdict(list)
-    for start in range(starts):
-        with ExitStack() as stack:
-            sides = {side: section(stack, side) for side in ((source, ROOT) if start % 2 else (ROOT, source))}
-            for name, rounds in sides[ROOT].items():
-                if name not in sides[source]:
+    for _ in range(starts):
+        with ThreadPoolExecutor() as pool, ExitStack() as stack:  # A server ends with the thread that started it.
+            base, tree = pool.map(partial(section, stack), (source, ROOT))
+            for name, rounds in tree.items():
+                if name not in base:
                     yield row(name, "not supported", *[""] * 4)
                     return
-                found[name].append(alternate(sides[source][name], rounds, seconds))
+                found[name].append(alternate(base[name], rounds, seconds))
     yield from map(summary, found, found.values())
 
 
