@@ -330,7 +330,7 @@ class EngineState:
             return
         old, new = set(before), set(after)
         growth = sum(store.size for store in new - old) - sum(store.size for store in old - new)
-        self.check_growth(changes, self.memory_limit + 1, growth)
+        self.check_growth(changes, self.memory_limit + 1 if changes else growth, growth)
 
     def check_growth(self, changes: Changes, bound: int, growth: int = 0) -> None:
         """Raise OperationalError 53200 if `changes` and `growth` more bytes, at most `bound` in all, would pass the

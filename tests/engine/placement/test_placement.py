@@ -76,6 +76,16 @@ def test_the_first_rows_of_new_tables_are_reviewed_with_all_tables_only_if_they_
     assert list(places(database).values()).count("disk") == 2
 
 
+def test_ddl_within_the_memory_limit_keeps_the_scan_caches_of_other_tables(database, sql):
+    sql("CREATE TABLE t (id int PRIMARY KEY, n int, note text)")
+    fill(sql, "t", 1000)
+    for _ in range(2):
+        sql("SELECT sum(n) FROM t")
+    cached = database.engine.scan_bytes
+    sql("CREATE TABLE other (id int)")
+    assert database.engine.scan_bytes == cached > 0
+
+
 def test_a_table_that_must_stay_in_memory_meets_the_limit(database, sql):
     sql("CREATE TABLE t (id int, n int, note text) WITH (storage = memory)")
     with pytest.raises(exdbsql.OperationalError) as caught:
