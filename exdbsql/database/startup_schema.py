@@ -28,6 +28,7 @@ from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.overrides import Overrides, overriding
 from exdbsql.schema.base.passwords import redact
+from exdbsql.schema.base.startup import running_startup_schema
 from exdbsql.schema.base.statements import StatementText, first_keywords, split_statements
 from exdbsql.schema.ddl.files import definitions_in, schema_text
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
@@ -74,7 +75,7 @@ def _definitions(dictionary: Dictionary) -> dict[str, Any]:
 
 def load_startup_schema(source: str | Path) -> Dictionary:
     """Read a start-up schema from a file or a text. Errors carry the file, line and column."""
-    with schema_text(source) as text, hiding_passwords():
+    with schema_text(source) as text, hiding_passwords(), running_startup_schema():
         # A schema that feature level 1 accepts must give the same definitions as in all earlier releases.
         with suppress(Error):
             return _load(text, source, STARTUP_RULES)

@@ -23,6 +23,8 @@ from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import insert_rows
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.manifests import listing
+from exdbsql.schema.base.startup import in_startup_schema
 from exdbsql.schema.base.stored_names import schema_of
 from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -32,6 +34,7 @@ from exdbsql.schema.model.printer import storage_clause
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
 from exdbsql.schema.types.collations import collate_sql
+from exdbsql.schema.types.nested_types import is_user_defined
 from exdbsql.schema.types.pseudo_types import is_pseudo
 from exdbsql.schema.types.sql_types import BPCHAR, TEXT, SqlType, array_of
 from exdbsql.schema.types.type_names import stored_type_sql
@@ -57,6 +60,8 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
     found = [one.type for one in query.statement.columns or ()]
     kept = found if statement.on_commit is not None else [storable_type(session, one) for one in found]
+    if in_startup_schema():
+        found, kept = ([_startup_type(one) for one in kinds] for kinds in (found, kept))
     types = [stored_type_sql(_without_bpchar(kind)) for kind in kept]
     types = [text + collate_sql(one.collation) for text, one in zip(types, query.statement.columns or (), strict=True)]
     parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
@@ -128,6 +133,14 @@ def _bound_query(session: CommandSession, statement: CreateTableAs) -> tuple[Pla
     except NeedsTypedPlan:
         query = query.typed_for(statement.parameters)
     return query, query.bind(statement.parameters)
+
+
+def _startup_type(kind: SqlType) -> SqlType:
+    """In a start-up schema, the arrays of built-in types lose their modifiers, and a bpchar column becomes text."""
+    if kind.name == BPCHAR.name and kind.length is None:
+        return BPCHAR
+    element = kind.element
+    return kind if element is None or is_user_defined(element) or listing("types", element.name) else kind.unconstrained
 
 
 def _without_bpchar(kind: SqlType) -> SqlType:

@@ -15,6 +15,7 @@ from exdbsql.engine.query.library.jsonb_reading import jsonb_path
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.alternatives import unify_alternatives
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.startup import in_startup_schema
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import is_vector
 from exdbsql.schema.types.sql_types import (
@@ -67,7 +68,7 @@ def array_of_elements(binder: ExpressionBinder, node: syntax.Expression, element
 
 def _element_type(common: SqlType, types: list[SqlType | None]) -> SqlType:
     """The element type of an array constructor. It keeps the modifiers that all elements share."""
-    first = types[0] if len(set(types)) == 1 else None
+    first = types[0] if len(set(types)) == 1 and not in_startup_schema() else None
     return first if first is not None and first.unconstrained == common.unconstrained else common.unconstrained
 
 
