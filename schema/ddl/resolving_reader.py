@@ -5,12 +5,14 @@ from typing import Final
 
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.manifests import Manifest, install_hint, listing
+from exdbsql.schema.base.startup import in_startup_schema
 from exdbsql.schema.base.stored_names import (
     PUBLIC_SCHEMA,
     SYSTEM_SCHEMAS,
     TEMPORARY_SCHEMA,
     bare_name,
     schema_of,
+    split_name,
     stored_schema,
     temporary_name,
 )
@@ -30,6 +32,7 @@ from exdbsql.schema.sqlstate import (
     INVALID_TABLE_DEFINITION,
     UNDEFINED_FUNCTION,
     UNDEFINED_OBJECT,
+    UNDEFINED_TABLE,
 )
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import invisible_type, names_folder_type, unreserved_folder
@@ -61,6 +64,7 @@ class ResolvingReader(TokenReader):
         self._is_temporary = bool(self.kind) and not {"temp", "temporary"}.isdisjoint(words[: words.index(self.kind)])
         self._drops = tokens[0].is_word("drop")
         self._created: dict[tuple[str, ...], str] = {}
+        self._subject = ""
         self.slices: set[tuple[int, int]] = set()
         """The spans of the expressions, queries and statements of a body, which the parser takes as text."""
 
@@ -116,9 +120,21 @@ class ResolvingReader(TokenReader):
             resolve = self._names.type if self._names_types else self._names.relation
             is_source = self._tokens[self._next - 2 * len(parts)].is_word("like")
             stored = resolve(parts) if is_source or parts not in self._created else self._created[parts]
+            self._subject = self._subject or stored
             if self._drops and self._names_types and stored not in self._names.dictionary.types:
                 self._refuse_member("type", parts, listing("types", parts[-1]))
         self.note_name(stored, parts, start, end)
+        return stored
+
+    def identity_sequence_name(self) -> str:
+        """Consume the name after SEQUENCE NAME. PostgreSQL looks for the table in the schema of that name."""
+        start, parts = self.offset, self.dotted_name()
+        stored = self.object_name(parts, start, self.previous_end())
+        has_table = self._creates or self._names.is_relation(self._subject)
+        if has_table and len(parts) > 1 and parts[-2] != split_name(self._subject)[1] and not in_startup_schema():
+            with self.at(start):
+                message = "the sequence of an identity column must be in the schema of its table"
+                raise ProgrammingError(message, sqlstate=UNDEFINED_TABLE)
         return stored
 
     def _refuse_member(self, kind: str, parts: tuple[str, ...], folders: Iterable[Manifest]) -> None:

@@ -70,7 +70,7 @@ def read_identity_changes(reader: TokenReader) -> tuple[Identity | None, Sequenc
 
 def _read_option(reader: TokenReader, *, in_parentheses: bool, altering: bool) -> tuple[str, Any] | None:
     if in_parentheses and reader.accept("sequence", "name"):
-        return "name", read_relation_name(reader)
+        return "name", reader.identity_sequence_name()
     if not in_parentheses and reader.accept("as"):
         return "type", read_type(reader)
     if reader.accept("no"):

@@ -137,6 +137,11 @@ class TokenReader:
             )
         return parts[-1]
 
+    def identity_sequence_name(self) -> str:
+        """Consume the name after SEQUENCE NAME, and return its stored name."""
+        start = self.offset
+        return self.object_name(self.dotted_name(), start, self.previous_end())
+
     def entry_name(self, part: str, *, new: bool = False) -> str:
         """Consume the name of an entry in a part of the dictionary, such as a collation. Return its stored name."""
         start = self.offset
