@@ -5,6 +5,7 @@ from typing import Final
 
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import Plan, Project, used_rels, walk
+from exdbsql.engine.query.ir.setting_dependence import calls_setter
 from exdbsql.engine.query.ir.volatility import called_routines
 
 _FUNCTIONS: Final = ("nextval", "currval", "lastval", "setval")
@@ -22,7 +23,7 @@ def late_draws(plan: Project) -> set[int]:
     others = (plan.child, *(expr for at, expr in enumerate(plan.exprs) if at not in late)) if late else ()
     if any(routine.volatility == "volatile" for routine in called_routines(others)):
         return set()
-    return set() if uses_sequences(others) else late
+    return set() if uses_sequences(others) or calls_setter(others) else late
 
 
 def uses_sequences(value: object) -> bool:

@@ -28,6 +28,11 @@ def reads_settings(value: Any) -> bool:
     return any(type(part) is Call and _reads(part) for part in walk(value))
 
 
+def calls_setter(value: Any) -> bool:
+    """Whether a plan or an expression itself calls a function such as ``set_config``."""
+    return any(type(part) is Call and part.name in _SETTERS for part in walk(value))
+
+
 def with_session_names(call: Call) -> Call:
     """The call with its `IN_SESSION` function, if it has one."""
     if call.names and call.names[-1][0] == IN_SESSION:
@@ -47,7 +52,7 @@ def _reads(call: Call) -> bool:
 def setting_changes(bound: BoundStatement, dictionary: Dictionary) -> SettingChanges:
     """Classify a statement. Its plan then depends on the routines that were examined."""
     parts = evaluated_parts(bound)
-    if any(type(part) is Call and part.name in _SETTERS for part in walk(parts)):
+    if calls_setter(parts):
         return "expected"
     if not dictionary.routines:
         return "none"

@@ -395,7 +395,7 @@ class ExpressionBinder:
         found = found or resolve(overloads, [a.type for a in as_common_rows(self.context.dictionary, args)])
         if found is None:
             raise operators.no_function(self.context, node, name, args, takes(name, overloads))
-        made = under_search_path(self.context, operators.call_of(self.context, node, found, args))
+        made = under_search_path(self.context, operators.call_of(self.context, node, found, args), types)
         if found.function.rows is None:
             absent = any(isinstance(a, Const) and a.value is None for a in made.args)
             if found.function.types_too:  # It may build a row.

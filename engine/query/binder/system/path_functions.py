@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import lru_cache, partial
 from typing import Any, Final
 
-from exdbsql.engine.query.ir.expressions import Call, Const, Param
+from exdbsql.engine.query.ir.expressions import Call, Const
 from exdbsql.engine.query.ir.setting_dependence import IN_SESSION
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.caches import text_cache
@@ -14,15 +14,18 @@ from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names, split_identifiers
-from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.values import object_names
 from exdbsql.schema.values.array import Array
 
 _TAKE_RELATIONS: Final = frozenset({"nextval", "currval", "setval", "table_digest"})
 
 
-def under_search_path(context: StatementContext, call: Call) -> Call:
-    """The call with the session's names. A stored definition finds its session when it runs."""
+def under_search_path(context: StatementContext, call: Call, given: Sequence[SqlType | None]) -> Call:
+    """The call with the session's names. A stored definition finds its session when it runs.
+
+    `given` has the types of the arguments as they were written.
+    """
     names = context.names
     if call.name == "current_database":
         return replace(call, template="(txn.given_values.path.database or txn.database_name)")
@@ -48,7 +51,7 @@ def under_search_path(context: StatementContext, call: Call) -> Call:
         name = Call(
             TEXT, call.args[0].nullable, "regclass", "stored({0})", call.args[:1], names=(("stored", function),)
         )
-        if not isinstance(call.args[0], (Const, Param)):  # PostgreSQL resolves a literal when it parses.
+        if given[0] is not None:  # PostgreSQL resolves an untyped literal when it parses.
             name = following_session(context, name, resolve.__name__, partial(partial, resolve))
         return replace(call, args=(name, *call.args[1:]))
     return call
