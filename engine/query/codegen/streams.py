@@ -281,7 +281,9 @@ class StreamCompiler:
             frame.lines is not self.module.root.lines or (isinstance(plan.right, Derived) and plan.right.lateral)
         ):
             found = computed_per_settings(self.module, (plan.right, plan.right_keys), "right_side", build)
-        elif must_wait(self.module, (plan.right, plan.right_keys)) and not _has_plain_right_side(plan):
+        elif self.module.follows_settings(plan.right) or (
+            must_wait(self.module, (plan.right, plan.right_keys)) and not _has_plain_right_side(plan)
+        ):
             found = on_first_use(self.module, "right_side", build)
         else:
             found = build(self.module.root)

@@ -17,6 +17,7 @@ from exdbsql.engine.query.ir.plan import (
     Plan,
     Project,
     Scan,
+    With,
     holds_plan,
     provided_rels,
     used_rels,
@@ -37,7 +38,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     """Rewrite WHERE, HAVING and ON."""
     if not any(_divided(node)[0] for node in walk(plan) if type(node) in (Filter, Join)):
         return plan
-    stream = plan
+    stream = plan.body if isinstance(plan, With) else plan
     while hasattr(stream, "child"):
         stream = stream.child
     changed: Plan = map_plans(plan, partial(_changed, provided_rels(stream)))

@@ -16,7 +16,6 @@ from dataclasses import replace
 from functools import partial, reduce
 
 from exdbsql.engine.query.ir.expressions import Coalesce, Column, Compare, Expr, conjuncts
-from exdbsql.engine.query.ir.leakproof import behind_barrier
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Filter,
@@ -33,8 +32,9 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.strictness import rejects_nulls
-from exdbsql.engine.query.ir.volatility import differs_per_call, differs_per_row, may_move
+from exdbsql.engine.query.ir.volatility import differs_per_call, may_move
 from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.conditions.condition_order import barrier_filters, in_order
 from exdbsql.engine.query.rules.conditions.group_conditions import may_fail_by_row, selects_whole_groups
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import SqlType
@@ -65,11 +65,9 @@ def push(plan: Plan, conditions: list[Expr]) -> Plan:
         return Filter(push(plan, [c for c in conditions if c not in staying]), tuple(staying))
     match plan:
         case Scan(is_barrier=True):
-            return replace(
-                plan, filters=(*plan.filters, *(behind_barrier(c, plan.rel) for c in _volatile_last(conditions)))
-            )
+            return replace(plan, filters=barrier_filters(plan, conditions))
         case Scan():
-            return replace(plan, filters=_volatile_last((*plan.filters, *conditions)))
+            return replace(plan, filters=in_order((*plan.filters, *conditions)))
         case Filter(is_one_time=True):
             return replace(plan, child=push(plan.child, conditions))
         case Filter():
@@ -84,7 +82,7 @@ def push(plan: Plan, conditions: list[Expr]) -> Plan:
             return _push_below(plan, conditions, partial(_before_windows, plan))
         case ProjectSet():
             return _push_below(plan, conditions, partial(_before_set_functions, plan))
-    return Filter(plan, _volatile_last(conditions))
+    return Filter(plan, in_order(conditions))
 
 
 def _push_below(
@@ -94,7 +92,7 @@ def _push_below(
     moved = [restate(condition) for condition in conditions]
     late = [condition for condition, early in zip(conditions, moved, strict=True) if early is None]
     plan = replace(plan, child=push(plan.child, [early for early in moved if early is not None]))
-    return Filter(plan, _volatile_last(late)) if late else plan
+    return Filter(plan, in_order(late)) if late else plan
 
 
 def _before_grouping(plan: Aggregate | GroupingSets, condition: Expr) -> Expr | None:
@@ -127,11 +125,6 @@ def _before_set_functions(plan: ProjectSet, condition: Expr) -> Expr | None:
     return condition if plan.rel not in used_rels(condition) and may_move(condition) else None
 
 
-def _volatile_last(conditions: Sequence[Expr]) -> tuple[Expr, ...]:
-    """A call such as ``pg_try_advisory_lock(id)`` then runs only for the rows that meet the other conditions."""
-    return tuple(sorted(conditions, key=differs_per_row) if len(conditions) > 1 else conditions)
-
-
 def _stays_at(join: Join, condition: Expr) -> bool:
     return differs_per_call(condition) and not used_rels(condition) & provided_rels(join)
 
@@ -151,7 +144,7 @@ def _push_inner(plan: Join, conditions: list[Expr]) -> Plan:
         plan,
         left=push(_reduced(plan.left, both), left),
         right=push(_reduced(plan.right, both), right),
-        conditions=_volatile_last((*plan.conditions, *both)),
+        conditions=in_order((*plan.conditions, *both)),
     )
 
 
@@ -159,7 +152,7 @@ def _push_outer(plan: Join, conditions: list[Expr]) -> Plan:
     if (reduced := _reduced(plan, conditions)) is not plan:
         return push(reduced, conditions)
     if plan.kind == "full":
-        return Filter(reduce(_with_merged_key, conditions, plan), _volatile_last(conditions))
+        return Filter(reduce(_with_merged_key, conditions, plan), in_order(conditions))
     right_rels = provided_rels(plan.right)
     left = [c for c in conditions if not used_rels(c) & right_rels]
     rest = [c for c in conditions if used_rels(c) & right_rels]

@@ -16,7 +16,8 @@ from collections import Counter
 
 from exdbsql.engine.query.ir.expressions import Expr, conjuncts
 from exdbsql.engine.query.ir.plan import Filter, FunctionScan, Join, Plan, provided_rels, used_rels, walk
-from exdbsql.engine.query.ir.volatility import differs_per_row, may_move, needs_guard
+from exdbsql.engine.query.ir.volatility import may_move, needs_guard
+from exdbsql.engine.query.rules.conditions.condition_order import order_key
 from exdbsql.engine.query.rules.conditions.equal_columns import with_implied
 from exdbsql.engine.query.rules.conditions.pushdown import push
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
@@ -86,9 +87,10 @@ class JoinGraph:
             self._sort_edges()
 
     def _sort_edges(self) -> None:
-        """Put volatile conditions last. The parts of a composite key lead their groups, to be estimated together."""
+        """Sort by `order_key`. The parts of a composite key lead their groups, to be estimated together."""
         widths = Counter(edge.needs for edge in self.edges)
-        self.edges.sort(key=lambda one: (differs_per_row(one.condition), one.group is None or widths[one.needs] == 1))
+        rank = order_key([edge.condition for edge in self.edges])
+        self.edges.sort(key=lambda one: (rank(one.condition), one.group is None or widths[one.needs] == 1))
 
     def _read_by(self, value: object) -> int:
         return sum({self._bits.get(rel, 0) for rel in used_rels(value)})

@@ -43,6 +43,7 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
     walk,
 )
+from exdbsql.engine.query.ir.setting_dependence import calls_setter
 from exdbsql.engine.query.ir.volatility import has_effects, is_volatile, may_move, needs_guard
 from exdbsql.engine.query.rules.access.access_paths import paths
 from exdbsql.engine.query.rules.common import Statistics
@@ -100,7 +101,7 @@ def _with(node: Any, **parts: Any) -> Any:
 def _filtered(rels: AbstractSet[int], statistics: Statistics, relation: Plan, known: Sequence[Expr]) -> Plan:
     """One relation of the join of `rels`, with conditions inside or above it. Implied conditions never stay above."""
     derived, conditions = (relation.child, relation.conditions) if isinstance(relation, Filter) else (relation, ())
-    if not isinstance(derived, Derived):
+    if not isinstance(derived, Derived) or calls_setter(conditions):
         return relation
     result, kept, acts = derived, [], has_effects(derived)
     for at, condition in enumerate((*conditions, *implied(derived.rel, known, rels))):
