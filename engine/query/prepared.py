@@ -42,12 +42,13 @@ _INVALID: Final = (ProgrammingError, NotSupportedError, DataError)
 
 @immutable
 class ResultColumn:
-    """A column of a result."""
+    """A column of a result. See `padded_lengths` for `padded_type`."""
 
     name: str
     type: SqlType
     origin: Origin | None = None
     collation: str | None = None
+    padded_type: SqlType | None = None
 
 
 def record_shape(columns: Sequence[ResultColumn]) -> Shape:

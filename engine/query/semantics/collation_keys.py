@@ -29,6 +29,7 @@ from exdbsql.engine.query.semantics.collation_derivation import (
 )
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.nondeterministic import EqualityKeys, KeyFunction, key_call, keyed_plan
+from exdbsql.engine.query.semantics.padded_lengths import padded_types
 from exdbsql.engine.query.semantics.padding_keys import has_mixed_padding, with_padding_keys
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import NotSupportedError
@@ -54,12 +55,15 @@ def collate_statement(
     `ctes` are the CTEs that it does not contain, and `rows` the tables of the relations that it does not scan.
     """
     nodes, collations = _analyzed(context.dictionary, body, ctes, rows)
-    context.result_collations = {}
+    context.result_collations, context.padded_types = {}, {}
+    is_mixed = has_mixed_padding(nodes)
+    if is_mixed and isinstance(body, p.Plan):
+        context.padded_types = padded_types(body, nodes)
     if collations is not None:
         if isinstance(body, (p.Plan, Change)):
             context.result_collations = collations.of_result(_result(body))
         body = _Rewriter(collations, context).apply(body)
-    if has_mixed_padding(nodes):
+    if is_mixed:
         body = with_padding_keys(context, body, nodes)
     return body
 

@@ -12,6 +12,7 @@ from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.catalog.view_text import column_positions
 from exdbsql.engine.query.functions.conversions import is_padded, unpadded_rows
 from exdbsql.engine.query.functions.output_forms import with_names_of_oids
+from exdbsql.engine.query.prepared import ResultColumn
 from exdbsql.engine.txn.large.pending_rows import PendingRows
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.engine.txn.transaction import Transaction
@@ -21,6 +22,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSIVE_LOCK
 from exdbsql.schema.base.notices import Notice
+from exdbsql.schema.base.startup import in_startup_schema
 from exdbsql.schema.base.stored_names import is_temporary_name
 from exdbsql.schema.changes.materialized_views import require_materialized_view
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -34,6 +36,7 @@ from exdbsql.schema.model.references import shown_text
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.collations import collate_sql
+from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import stored_type_sql
 
 
@@ -78,11 +81,9 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     if len(statement.columns) > len(columns):
         raise ProgrammingError("too many column names were specified", sqlstate=sqlstate.SYNTAX_ERROR)
     names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
-    types = (
-        t and storable_type(session, t if t.names_objects else t.represented_as) for t in (c.type for c in columns)
-    )
+    types = (storable_type(session, _column_type(column)) for column in columns)
     parts = ", ".join(
-        f"{quote_name(name)} {kind and stored_type_sql(kind)}{collate_sql(column.collation)}"
+        f"{quote_name(name)} {stored_type_sql(kind)}{collate_sql(column.collation)}"
         for name, kind, column in zip(names, types, columns, strict=True)
     )
     resolved, _ = resolved_ddl(f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}", session.names)
@@ -90,6 +91,12 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     assert isinstance(made, CreateView)
     name, storage = quote_name(session.names.new(statement.name)), storage_clause(statement.storage)
     return f"CREATE MATERIALIZED VIEW {name} ({parts}){storage} AS {made.view.query}"
+
+
+def _column_type(column: ResultColumn) -> SqlType:
+    if in_startup_schema():
+        return column.type if column.type.names_objects else column.type.represented_as
+    return column.padded_type or column.type
 
 
 def _execute(session: CommandSession, transaction: Transaction, text: str) -> None:
