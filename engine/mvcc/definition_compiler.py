@@ -1,6 +1,6 @@
 """The interface through which storage compiles the SQL expressions in table, index and view definitions.
 
-Storage does not import the SQL compiler. `exdbsql.engine.query` registers an implementation when `exdbsql` is imported.
+Storage does not import the SQL compiler. Importing `exdbsql.engine.query.prepare` registers an implementation.
 """
 
 from __future__ import annotations

@@ -3,6 +3,7 @@
 import re
 from typing import Final
 
+import exdbsql.engine.routines.compiler  # noqa: F401 - registers the compilers of expressions and routines
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.replica.replica import Replica

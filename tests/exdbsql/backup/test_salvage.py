@@ -1,5 +1,8 @@
 """A standalone database with a log record that cannot be applied. tests/e2e/test_unapplied_entry.py has clusters."""
 
+import subprocess
+import sys
+
 import pytest
 
 import exdbsql
@@ -45,6 +48,17 @@ def test_the_backup_ends_before_the_failing_record(folder, tmp_path, monkeypatch
 def test_a_sound_directory_is_saved_whole(folder, tmp_path):
     assert salvage(folder, tmp_path / "saved")[1:] == (None, 0)
     assert restored(tmp_path / "saved") == [1, 2, 3, *range(10, 31)]
+
+
+@pytest.mark.slow
+def test_the_command_compiles_definitions_in_a_process_that_has_opened_no_database(folder, tmp_path):
+    with exdbsql.connect(folder) as con:
+        con.autocommit = True
+        con.execute("CREATE FUNCTION f(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN -n; END'")
+        con.execute("CREATE INDEX ON t (f(id))")
+        con.execute("DELETE FROM t WHERE id > 1")
+    subprocess.run([sys.executable, "-m", "exdbsql", "salvage", folder, tmp_path / "saved"], check=True)
+    assert restored(tmp_path / "saved") == [1]
 
 
 def test_a_directory_without_a_database(tmp_path):
