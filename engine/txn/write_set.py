@@ -6,9 +6,12 @@ transaction also includes its read set. Waivers name the values of foreign keys 
 """
 
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
+from exdbsql.engine.mvcc.advisory_work import advisory
+from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.sharing import BATCH_ROWS
 from exdbsql.engine.mvcc.table import TableStore
@@ -95,7 +98,17 @@ class WriteSet:
 
     @staticmethod
     def from_bytes(data: bytes | bytearray | memoryview, stores: Mapping[int, TableStore] = {}) -> "WriteSet":
-        """Decode a write set, whose rows share the values of `stores`. Invalid data raises ProtocolError."""
+        """Decode a write set, whose rows share the values of `stores`. Invalid data raises ProtocolError.
+
+        That error voids a log entry, so it must not depend on the depth of this node's stack.
+        """
+        try:
+            return WriteSet._decode(data, stores)
+        except ProtocolError:
+            return with_room(partial(WriteSet._decode, data, stores))
+
+    @staticmethod
+    def _decode(data: bytes | bytearray | memoryview, stores: Mapping[int, TableStore]) -> "WriteSet":
         try:
             unpacked, tables = unpack_changes(data, 1), []
             if not (isinstance(unpacked, tuple) and isinstance(unpacked[1], tuple)):
@@ -128,6 +141,15 @@ def key_from_wire(key: Any) -> Key:
     return tuple(key) if type(key) is list else key
 
 
+@advisory("share repeated values", list)
+def _shared(store: TableStore, rows: list[Any], has_deletions: bool) -> list[Any]:
+    """The pools differ between nodes, so their failure must not make a write set invalid."""
+    if not has_deletions:
+        return store.sharing.many(rows)
+    shared = iter(store.sharing.many(row for row in rows if row is not None))
+    return [row if row is None else next(shared) for row in rows]
+
+
 def rows_by_key(keys: Any, rows: Any, store: TableStore | None = None) -> dict[Key, Row | None]:
     """Return decoded rows, or None for deletions, by their keys. Invalid data raises ProtocolError or ValueError.
 
@@ -143,12 +165,10 @@ def rows_by_key(keys: Any, rows: Any, store: TableStore | None = None) -> dict[K
         kinds, some = set(map(type, batch)), list(islice(all_keys, BATCH_ROWS))
         if not kinds <= _ROWS:
             raise ProtocolError("invalid write set: a row is not an array")
-        if store is not None and kinds == {tuple}:
-            batch = store.sharing.many(batch)
-            some = some if store.key_of is None else list(map(store.key_of, batch))
-        elif store is not None and tuple in kinds:
-            shared = iter(store.sharing.many(row for row in batch if row is not None))
-            batch = [row if row is None else next(shared) for row in batch]
+        if store is not None and tuple in kinds:
+            batch = _shared(store, batch, len(kinds) > 1) or batch
+            if len(kinds) == 1 and store.key_of is not None:
+                some = list(map(store.key_of, batch))
         if len(batch) >= BULK:
             untrack_rows(batch)
         writes.update(zip(some, batch, strict=True))
