@@ -12,6 +12,7 @@ from typing import Any, Final, TypeVar, cast
 
 log = logging.getLogger("exdbsql.advisory")
 
+T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 
 _QUIET_S: Final = 60.0
@@ -40,3 +41,9 @@ def advisory(purpose: str, fallback: Callable[[], object] = lambda: None) -> Cal
 
 size_estimate: Final = advisory("estimate a size", int)
 """Decorates a function that returns a number of bytes. A failed estimate counts as 0."""
+
+
+@advisory("estimate a size", lambda: lambda rows: 0)
+def size_estimator(build: Callable[[T], F], table: T) -> F:
+    """Return ``build(table)`` as a `size_estimate`. A function that cannot be built counts all rows as 0."""
+    return size_estimate(build(table))

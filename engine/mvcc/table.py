@@ -34,7 +34,7 @@ from exdbsql.engine.mvcc import (
     short_scan,
     table_scans,
 )
-from exdbsql.engine.mvcc.advisory_work import advisory, size_estimate
+from exdbsql.engine.mvcc.advisory_work import advisory, size_estimator
 from exdbsql.engine.mvcc.apply_code import compile_and_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.batches import CACHED_ROWS, LARGEST_BATCH
@@ -224,8 +224,8 @@ class TableStore(Shortcuts, Storage):
         self.exclusions: tuple[ExclusionIndex, ...] = ()
         self.deferrable_keys = self.find_deferrable_keys()
         self.distributed = Dots() if definition.kind is TableKind.DISTRIBUTED else None
-        self.size_of = size_estimate(row_size_function(definition)) if sized else None
-        self.size_of_rows = size_estimate(rows_size_function(definition)) if sized else lambda rows: 0
+        self.size_of = size_estimator(row_size_function, definition) if sized else None
+        self.size_of_rows = size_estimator(rows_size_function, definition) if sized else lambda rows: 0
         self.shape = shape_of(definition)
         self.sharing = Sharing(definition)
         self.key_of: Callable[[Row], Key] | None = None

@@ -9,7 +9,7 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.advisory_work import size_estimate
+from exdbsql.engine.mvcc.advisory_work import size_estimator
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.mvcc.inverted_index import with_companions
@@ -64,7 +64,7 @@ class _ReceivedTable:
 
     @cached_property
     def _size_of(self) -> Callable[[Iterable[Row]], int]:
-        return size_estimate(rows_size_function(self.table))
+        return size_estimator(rows_size_function, self.table)
 
     def stage(self, disk: Disk) -> DiskStore:
         """Send all later rows to disk."""

@@ -17,7 +17,7 @@ from weakref import WeakKeyDictionary
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.rocks import BATCH_BYTES
-from exdbsql.engine.mvcc.advisory_work import size_estimate
+from exdbsql.engine.mvcc.advisory_work import size_estimator
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.disk.entry_keys import encode_parts, entry_keys
 from exdbsql.engine.mvcc.disk.key_sample import KeySample
@@ -67,7 +67,7 @@ class Contents:
         self.written_next: Container[Key] = ()
         self.row_bytes = self.written = 0
         self.statistics: dict[object, Any] = {}
-        self._size_of = size_estimate(row_size_function(store.definition))
+        self._size_of = size_estimator(row_size_function, store.definition)
 
     # Generations
 
@@ -90,7 +90,7 @@ class Contents:
         """Return the newest rows under the definition of `store`, without indexes. Both use one handle of the rows."""
         other = self._copy(self.rows, {})
         other.layouts = self.layouts.projected(store, projection)
-        other._size_of = size_estimate(row_size_function(store.definition))
+        other._size_of = size_estimator(row_size_function, store.definition)
         return other
 
     def _copy(self, rows: KeySpace, spaces: Mapping[Index, KeySpace]) -> "Contents":

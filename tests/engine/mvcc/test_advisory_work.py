@@ -18,6 +18,7 @@ def failing_function(table):
     ("target", "broken"),
     [
         ("mvcc.table.row_size_function", failing_function),
+        ("mvcc.memory.define_cached", fail),
         ("mvcc.table.rows_size_function", failing_function),
         ("mvcc.disk.contents.row_size_function", failing_function),
         ("mvcc.disk.key_sample.crc32", fail),
