@@ -78,6 +78,14 @@ def test_an_idle_transaction_does_not_keep_a_truncated_table(database, other, co
     assert not database.engine.unpruned
 
 
+def test_a_commit_ends_the_snapshot_that_its_routine_has_moved(database, other):
+    with closing(read_committed(database.connect(), "wait")) as con:
+        con.create_function("interfere", [], "integer", lambda: other.execute(WRITE).rowcount)
+        con.execute(f"CREATE FUNCTION f() RETURNS void LANGUAGE plpgsql AS 'BEGIN PERFORM interfere(); {WRITE}; END'")
+        con.execute("SELECT f()")
+    assert database.engine.snapshots.all_open() == []  # None would stop the thinning of version chains.
+
+
 def test_a_cursor_keeps_its_versions_until_it_is_closed(database, other, con):
     read_committed(con, "wait").execute("BEGIN")
     con.execute("CREATE TEMP SEQUENCE s")
