@@ -119,7 +119,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         )
         _check_rows(database, schema_change, placed, transaction, transaction)
         database.check_rewrite(schema_change.dropped, schema_change.added, placed)
-        dots = new_dots(database.origin, placed, database.clock_us(), database.has_lineages)
+        dots = new_dots(database.origin, placed, database.clock_us(), database.has_level_4)
         redo, version = database.redo, -1
         is_written, builds = redo is None, transaction.builds
         if redo is not None and builds is not None and builds.segment == redo.segment:

@@ -120,7 +120,7 @@ class SchemaChange:
         after = {table.name: self.stores[table.id] for _, table in replaced if table is not None}
         self.dropped, self.added = before.difference(after.values()), set(after.values()) - before
         self.tables = database.tables.edited(after.items(), [store.name for store in before if store.name not in after])
-        links = NO_LINKS if afresh else database.links
+        links = ForeignKeyGraph(uses_casts=database.links.uses_casts) if afresh else database.links
         self.links = relinked(links, self.made, replaced, lambda table: self.stores[table.id], self.indexes)
 
     def placed(self, changes: Changes) -> Changes:

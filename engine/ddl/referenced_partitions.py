@@ -1,6 +1,7 @@
 """Checks the foreign keys to a partitioned table when it loses partitions."""
 
 from collections.abc import Iterable, Iterator
+from operator import itemgetter
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
@@ -26,7 +27,15 @@ def check_unreferenced(
     reference: Reference, former: ReferencedTree, lost: dict[TableStore, Table], rows: Iterable[Row]
 ) -> None:
     """Raise 23503 if one of the rows references a value within the bounds of a lost partition."""
-    for value in map(reference.child_value, yielding(rows)):
+    for row in yielding(rows):
+        value = reference.child_value(row)
+        if (
+            reference.padded
+            and not reference.is_null(value)
+            and former.leaf_for(reference, value) not in lost
+            and not reference.parent_keys(value)
+        ):
+            value = itemgetter(*reference.child_positions)(row)  # See `Reference.normalized`.
         if not reference.is_null(value) and (store := former.leaf_for(reference, value)) in lost:
             raise IntegrityError(
                 f'removing partition "{lost[store].name}" violates foreign key constraint "{reference.key.name}"',

@@ -82,7 +82,10 @@ def _check_reference(
         made.update(zip(map(reference.parent_value, filter(None, rows)), repeat(None)))
         yield pending.advance(len(keys))
     for count, replaced in _replaced(parents):
-        values = map(reference.parent_value, replaced)
+        values = list(map(reference.parent_value, replaced))
+        if reference.padded:
+            lost = (reference.normalized(value) for value in values if not (value in made or reference.is_null(value)))
+            values += [value for value in lost if not reference.parent_keys(value)]
         gone.update((value, None) for value in values if value not in made and not reference.is_null(value))
         yield count
     yield from _check_parents_exist(pending, reference, children, parents, made, gone)

@@ -9,7 +9,7 @@ from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.pieces import piece_rows
-from exdbsql.engine.txn.foreign_keys import Reference
+from exdbsql.engine.txn.foreign_keys import Reference, Value
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.shipment import ScratchMap
 from exdbsql.schema.base.steps import Steps
@@ -30,9 +30,13 @@ def without_pending_use(database: "EngineState", store: TableStore, rows: dict[K
             if not isinstance(writes, dict):
                 return {}
             values = set(map(reference.child_value, filter(None, list(writes.values()))))
-            rows = {key: row for key, row in rows.items() if reference.parent_value(row) not in values}
+            rows = {key: row for key, row in rows.items() if _referenced(reference, row) not in values}
     taken, relied_on = store.reserved.key_taken, store.reserved.is_relied_on
     return {key: row for key, row in rows.items() if not (taken(key, None) or relied_on(key, None))}
+
+
+def _referenced(reference: Reference, row: Row) -> Value:
+    return reference.normalized(reference.parent_value(row))
 
 
 def _open_writes(database: "EngineState", store: TableStore) -> list[Writes]:
@@ -75,7 +79,7 @@ class ReferenceCounts:
         gone: dict[Key, Row] = {}
         inner = [(one, counts) for one, counts in self._counts if one.child is one.parent]
         for key, row in [*reversed(rows.items()), *rows.items()] if inner else rows.items():  # a chain runs either way
-            if key not in gone and not any(counts.get(one.parent_value(row), 0) for one, counts in self._counts):
+            if key not in gone and not any(counts.get(_referenced(one, row), 0) for one, counts in self._counts):
                 gone[key] = row
                 for one, counts in inner:
                     _add(one, counts, (row,), -1)

@@ -129,13 +129,23 @@ def _violation(
             return reference.missing_parent(value)
     for batch in batches_of(checked.get(reference.parent, {})) if reference.parent.count() else ():
         gone = _gone(reference, batch, is_made)
-        left = {value for value, key in reference.newest_children(gone) if key not in children} if gone else ()
+        found = reference.newest_children(gone) if gone else ()
+        left = {
+            value
+            for value, key in found
+            if key not in children or (reference.padded and _keeps_padding(reference, children[key], value))
+        }
         for value, deleted in gone.items():  # in the order of the entry, not of the rows: the same on every node
             if value in left:
                 return (
                     left_behind(reference, value, deleted=deleted) if runs_again else reference.remaining_child(value)
                 )
     return None
+
+
+def _keeps_padding(reference: Reference, row: Row | None, value: Value) -> bool:
+    """Whether a written row still depends on a padded text, which rule 1 does not see (`Reference.normalized`)."""
+    return row is not None and value != reference.normalized(value) == reference.child_value(row)
 
 
 def _made_values(
@@ -190,6 +200,8 @@ def _gone(reference: Reference, parents: Writes, is_made: Callable[[Value], bool
         value = reference.parent_value(before)
         if not reference.is_null(value) and not is_made(value):
             gone[value] = row is None
+    if reference.cast is not None:
+        return {value: deleted for value, deleted in gone.items() if not is_made(reference.normalized(value))}
     return gone
 
 

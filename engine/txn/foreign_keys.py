@@ -21,6 +21,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import altered_table_conflict
 from exdbsql.engine.txn.reads import NEWEST_READS, Reads
+from exdbsql.engine.txn.reference_casts import Cast, column_cast, key_cast
 from exdbsql.engine.txn.referenced_trees import ReferencedTree, WithLeaves
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.persistent_map import PersistentMap
@@ -64,11 +65,13 @@ class Reference:
         key: its definition.
         child, parent: the referencing and the referenced table.
         child_name: orders the references to a table, identically on every node.
-        child_value, parent_value: read the value from a row of the one and of the other.
+        child_value, parent_value: read the value from a row of the one and of the other, in the parent's form.
         parents: the unique index that finds the referenced row.
         children: an index that finds the referencing rows, or None.
         by_prefix: an index that begins with the referencing columns, or None.
         by_part: the indexes that begin with only one of several referencing columns, each with its place in the key.
+        cast: converts a value to the parent's form, if the child stores another. Only `by_part` then has indexes.
+        padded: the places in the key where `cast` changes trailing spaces.
         tree: the partitions, if the key references a partitioned table. `parent` is then that table or one leaf.
         whole: for a reference to such a leaf, the one to the table.
     """
@@ -86,6 +89,9 @@ class Reference:
     by_prefix: Lookup | None
     by_part: tuple[tuple[Index, int], ...]
     has_equal_types: bool
+    cast: Cast | None
+    padded: tuple[int, ...]
+    uses_casts: Callable[[], bool]
     tree: ReferencedTree | None = None
     whole: "Reference | None" = None
     _to_leaves: "dict[TableStore, Reference]" = field(default_factory=dict)
@@ -141,6 +147,14 @@ class Reference:
             groups.setdefault(self.for_value(value), []).append(value)
         return groups.items()
 
+    def normalized(self, value: Value) -> Value:
+        """The `child_value` of the rows that may depend on a parent's value.
+
+        Below feature level 4, a char(n) referenced the text that has its padding. Such a row still depends on that
+        text, until the parent has the text without padding.
+        """
+        return value if self.cast is None else self.cast(value)
+
     def is_null(self, value: Value) -> bool:
         """Whether the value contains NULL and so references no row. `check_match` handles MATCH FULL."""
         return value is None if len(self.child_positions) == 1 else None in value
@@ -186,6 +200,8 @@ class Reference:
         return [(given[read(row)], key, row) for key, row in items]
 
     def _search_children(self, reads: Reads, values: Mapping[Value, object]) -> list[tuple[Value, Key, Row]]:
+        if self.cast is not None:
+            return self._cast_children(reads, values)
         lookup = self.by_prefix
         if lookup is None or (len(values) - 1) * _ROWS_PER_RANGE > self.child.count():
             read = self.child_value
@@ -196,13 +212,27 @@ class Reference:
             found += [(value, key, row) for key, row in reads.range_items(lookup.index, prefix, prefix)]
         return found
 
+    def _cast_children(self, reads: Reads, values: Mapping[Value, object]) -> list[tuple[Value, Key, Row]]:
+        found, stored = [], itemgetter(*self.child_positions)
+        for key, row in self._candidates(reads, values):
+            if (value := self.child_value(row)) in values:
+                found.append((value, key, row))
+            elif stored(row) in values and self.parent_key_seen(reads, value) is None:  # See `normalized`.
+                found.append((stored(row), key, row))
+        return found
+
     def _candidates(self, reads: Reads, values: Collection[Value]) -> Iterable[tuple[Key, Row]]:
         """Items that include the referencing rows: those that match in the most selective column, or else all."""
         if not self.by_part or len(values) * _ROWS_PER_RANGE > self.child.count():
             return reads.items(self.child)
         index, at = max(self.by_part, key=lambda one: self.child.distinct(one[0], 1) or 0)
-        bounds = dict.fromkeys(value[at] if index.width == 1 else (value[at],) for value in values if None not in value)
-        return [item for bound in bounds for item in reads.range_items(index, bound, bound)]
+        found: dict[Key, Row] = {}
+        for part in dict.fromkeys(one if self.width == 1 else one[at] for one in values if not self.is_null(one)):
+            # "!" follows the space, so this range has the text with any padding.
+            low, high = (part.rstrip(" "), part.rstrip(" ") + "!") if at in self.padded else (part, part)
+            bounds = (low, high) if index.width == 1 else ((low,), (high,))
+            found.update(reads.range_items(index, *bounds))
+        return found.items()
 
     # The newest rows
 
@@ -271,11 +301,13 @@ class ForeignKeyGraph:
         outgoing: by referencing table.
         incoming: by referenced table.
         trees: the referenced partitioned tables.
+        uses_casts: tells whether :mod:`.reference_casts` applies. An activation also reaches open transactions.
     """
 
     outgoing: Mapping[TableStore, tuple[Reference, ...]] = field(default_factory=dict)
     incoming: Mapping[TableStore, tuple[Reference, ...]] = field(default_factory=dict)
     trees: Mapping[TableStore, ReferencedTree] = field(default_factory=dict)
+    uses_casts: Callable[[], bool] = lambda: True
 
     def __bool__(self) -> bool:
         return bool(self.outgoing)
@@ -325,14 +357,15 @@ def relinked(
             parent = store_of(parent_table)
             if parent_table.partition_key is not None and parent not in trees:
                 trees[parent] = ReferencedTree(dictionary, parent_table, store_of, known)
-            made = _reference(key, table, child, parent_table, parent, known, trees.get(parent))
+            made = _reference(key, table, child, parent_table, parent, known, trees.get(parent), links.uses_casts)
             outgoing[child] = (*outgoing.get(child, ()), made)
             listed = incoming[parent] if parent in incoming else links.incoming.get(parent, ())
             at = bisect_right(listed, table.name, key=_CHILD_NAME)
             incoming[parent] = listed[:at] + (made,) + listed[at:]  # unpacking would copy twice
     declared = _edited(links.incoming, incoming)
     trees = {root: tree for root, tree in {**links.trees, **trees}.items() if root in declared}
-    return ForeignKeyGraph(_edited(links.outgoing, outgoing), WithLeaves(declared, trees) if trees else declared, trees)
+    with_leaves = WithLeaves(declared, trees) if trees else declared
+    return ForeignKeyGraph(_edited(links.outgoing, outgoing), with_leaves, trees, links.uses_casts)
 
 
 def _edited(
@@ -381,6 +414,7 @@ def _reference(
     parent: TableStore,
     indexes: Mapping[TableStore, Mapping[str, Index]],
     tree: ReferencedTree | None,
+    uses_casts: Callable[[], bool],
 ) -> Reference:
     if tree is not None and parent_table.kind is TableKind.DISTRIBUTED:
         raise NotSupportedError("a foreign key that references a partitioned DISTRIBUTED table is not supported")
@@ -397,6 +431,12 @@ def _reference(
         child_table, key, filter(None, (child.primary, *indexes.get(child, child.indexes).values()))
     )
     leading = [(one, child_positions.index(columns[0])) for one, columns in usable if columns[0] in child_positions]
+    pairs = zip(child_positions, parent_positions, strict=True)
+    types = [(child_table.columns[own].type, parent_table.columns[other].type) for own, other in pairs]
+    stored, cast = value_reader(child_positions, _may_be_nan(child_table, child_positions)), key_cast(types, uses_casts)
+    padded = tuple(at for at, pair in enumerate(types) if pair[0].is_text and column_cast(*pair))
+    if cast is not None:
+        usable, leading = [], [(one, at) for one, at in leading if at in padded or not column_cast(*types[at])]
     return Reference(
         key,
         child,
@@ -404,7 +444,7 @@ def _reference(
         child_table.name,
         child_positions,
         parent_positions,
-        value_reader(child_positions, _may_be_nan(child_table, child_positions)),
+        stored if cast is None else lambda row: cast(stored(row)),
         parent_value,
         parents,
         _lookup(usable, child_positions),
@@ -412,9 +452,11 @@ def _reference(
             [(one, columns[: len(key.columns)]) for one, columns in usable if one.width > len(key.columns)],
             child_positions,
         ),
-        tuple(leading) if len(key.columns) > 1 else (),
-        [child_table.columns[at].type for at in child_positions]
-        == [parent_table.columns[at].type for at in parent_positions],
+        tuple(leading) if len(key.columns) > 1 or padded else (),
+        all(own == other for own, other in types),
+        cast,
+        padded,
+        uses_casts,
         tree,
     )
 

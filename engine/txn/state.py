@@ -98,7 +98,7 @@ class EngineState:
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
         on_discarded: called with rows and indexes that no new snapshot can read. It must not block.
         on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
-        has_lineages: tells whether inserts after an eviction get lineages, which need feature level 4.
+        has_level_4: tells whether that feature level is active. Lineages and the casts of foreign keys need it.
         records_layouts: whether DDL maintains the dictionary's row layouts, which need feature level 3.
         after_schema_change: called under the commit lock, with the definitions that were replaced.
         before_ddl: called before each DDL statement on permanent objects. It tells whether level 3 is active.
@@ -127,7 +127,7 @@ class EngineState:
             one.id: TableStore(one, 1, sized=memory_limit is not None) for one in SYSTEM_TABLES.values()
         }
         self.name = ""
-        self.links: ForeignKeyGraph = NO_LINKS
+        self.links = ForeignKeyGraph(uses_casts=lambda: self.has_level_4())
         self.code = SchemaCode({}, NO_LINKS)
         self.sequences = SequenceValues()
         self.sequence_log: SequenceLog | None = None
@@ -161,7 +161,7 @@ class EngineState:
         self.on_discarded: Callable[[Footprint], None] = lambda discarded: None
         self.on_doubtful_rows: Callable[[Dictionary, list[DoubtfulRows]], None] = lambda definitions, rows: None
         self.records_layouts = True
-        self.has_lineages: Callable[[], bool] = lambda: True
+        self.has_level_4: Callable[[], bool] = lambda: True
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.before_ddl: Callable[[], bool] | None = None
         self.failure: DiskError | None = None
@@ -274,7 +274,7 @@ class EngineState:
             for store, _ in changes:
                 if store.distributed is not None:
                     time_us = self.clock_us() if time_us is None else time_us
-                    dots = new_dots(self.origin, changes, time_us, self.has_lineages)
+                    dots = new_dots(self.origin, changes, time_us, self.has_level_4)
                     break
         try:
             if self.redo is not None and not is_written:

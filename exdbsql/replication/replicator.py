@@ -123,7 +123,7 @@ class Replication:
         self._start_timeout_s = start_timeout_s
         self._start_deadline = inf
         self.node: Any = None
-        engine.has_lineages = self._has_lineages
+        engine.has_level_4 = self._has_level_4
         self._prepared: dict[bytes, PreparedCommit] = {}
         self._unknown: dict[str, bytes] = {}
         self._tokens = itertools.count()
@@ -536,7 +536,7 @@ class Replication:
                 self.node.require_level(LEVEL_3_DDL, form)
         self._engine.sends_keys = self.node.feature_level >= ENTRY_INDEX_KEYS
 
-    def _has_lineages(self) -> bool:
+    def _has_level_4(self) -> bool:
         """Recovery begins before there is a node, and the state machine of a detached node is not told the level."""
         return self.log.level >= LINEAGES or (self.node is not None and self.node.feature_level >= LINEAGES)
 

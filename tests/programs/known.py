@@ -88,14 +88,6 @@ def generated_column_in_transition_table(d):
 
 
 @known
-def padding_in_foreign_key(d):
-    """A foreign key compares `char(n)` with its padding (docs/definitions.md), which certification must repeat."""
-    has_padded_key = re.search(r"\d  +\) is not present", d.actual.message)
-    is_retyped = re.search(r"TYPE (text|character)", d.statement)
-    return d.actual.sqlstate == "23503" and (has_padded_key or is_retyped)
-
-
-@known
 def index_method_for_any_type(d):
     """GIN and GiST accept every built-in type that has an order (docs/indexes.md)."""
     return 'has no default operator class for access method "gi' in d.expected.message

@@ -13,6 +13,7 @@ from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.txn.constraints import partition_violation
 from exdbsql.engine.txn.foreign_keys import Reference
+from exdbsql.engine.txn.reference_casts import cascaded
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.events import Events, RowEvent, fire
 from exdbsql.engine.txn.waivers import is_enforced, waive
@@ -72,7 +73,8 @@ def _may_go_singly(incoming: Sequence[Reference], rows: Sequence[RowEvent]) -> b
     """If one row takes over the value of another, their referencing rows must be found before any of them changes."""
     for reference in incoming:
         if gone := _gone(reference, rows):
-            if len(gone) > _MOST_SCANS and reference.children is None and reference.by_prefix is None:
+            is_indexed = reference.children or reference.by_prefix or (reference.padded and reference.by_part)
+            if len(gone) > _MOST_SCANS and not is_indexed:
                 return False
             if any(new is not None and reference.parent_value(new) in gone for new in gone.values()):
                 return False
@@ -246,7 +248,9 @@ def _new_rows(
                 assert parent_row is not None
                 source = reference.parent_positions[reference.child_positions.index(at)]
                 new[at], own_type = parent_row[source], store.definition.columns[at].type
-                if new[at] is not None and own_type != reference.parent.definition.columns[source].type:
+                if new[at] is not None and own_type != (other := reference.parent.definition.columns[source].type):
+                    if reference.uses_casts():
+                        new[at] = cascaded(new[at], other, own_type)
                     new[at] = own_type.coerce(new[at])
             else:
                 new[at] = None if defaults is None else defaults[at]
