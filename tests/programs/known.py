@@ -8,8 +8,8 @@ from .sessions import Outcome
 
 KNOWN = []
 ROW_ERRORS = ("21000", "22", "23", "44000", "P0001")
-DEFAULT_SURVIVES_NEW_TYPE = (*values.NUMBERS, "text", "character varying(200)")
-"""The text of other defaults can silently give another value under a new type, so programs drop them first."""
+DEFAULT_SURVIVES_NEW_TYPE = {*values.NUMBERS, "text", "character varying(200)"}
+"""Between other types, the text of a default can silently give another value, so programs drop the default first."""
 
 
 @dataclass
@@ -91,3 +91,9 @@ def generated_column_in_transition_table(d):
 def index_method_for_any_type(d):
     """GIN and GiST accept every built-in type that has an order (docs/indexes.md)."""
     return 'has no default operator class for access method "gi' in d.expected.message
+
+
+@known
+def deferrable_arbiter(d):
+    """Both refuse ON CONFLICT on a deferrable key, but PostgreSQL only once a row reaches that key's index."""
+    return "ON CONFLICT does not support deferrable" in d.actual.message and d.expected.tag != "INSERT 0 1"

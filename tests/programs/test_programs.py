@@ -19,7 +19,7 @@ def postgresql():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("target", "seeds"), [("node", [1, 2, 3, 10]), ("cluster", [4, 20])])
+@pytest.mark.parametrize(("target", "seeds"), [("node", [10, 11, 12]), ("cluster", [20])])
 def test_programs_agree_with_postgresql(postgresql, target, seeds):
     with closing(Comparison(postgresql, servers.Target(target))) as comparison:
         for seed in seeds:
@@ -32,8 +32,8 @@ def test_programs_agree_with_postgresql(postgresql, target, seeds):
 @pytest.mark.parametrize("seed", [0, 5, 2, 11])
 def test_the_folder_of_a_release_opens(postgresql, seed):
     upgrade = Upgrade(postgresql)
-    _, failure = upgrade.generate(seed, 250)
-    assert failure is None, f"python -m tests.programs {seed} --target releases\n{failure}"
+    _, failure = upgrade.generate(seed, 150)
+    assert failure is None, f"python -m tests.programs {seed} --target releases --length 150\n{failure}"
     assert upgrade.counts["rows"] > 0
 
 

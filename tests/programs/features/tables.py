@@ -36,8 +36,14 @@ def create_table(g):
     ]
     name, columns = g.name("t"), [g.choice(keys), *(column_definition(g) for _ in range(g.randint(1, 4)))]
     g.shuffle(columns)
-    yield f"CREATE {g.maybe('TEMP ', 0.05)}TABLE {name} ({listed(columns)})"
+    yield f"CREATE {g.maybe('TEMP ', 0.07 if g.relations() else 0)}TABLE {name} ({listed(columns)})"
     yield g.choice([insert, copy])(g, g.named(name))
+
+
+@feature(60, in_transaction=False)
+def create_first_tables(g):
+    g.need(len(g.relations()) < 2)
+    return create_table(g)
 
 
 @feature(1)
@@ -53,6 +59,7 @@ def copy_table(g):
 
 @feature(0.7)
 def drop_table(g):
+    g.need(len(g.relations()) > 2)
     return f"DROP TABLE {g.table(partitions=True)}{g.maybe(' CASCADE', 0.8)}"
 
 
@@ -105,7 +112,7 @@ def change_type(g, table):
         return f"ALTER {column} DROP DEFAULT, ALTER {column} TYPE {new.type} USING {using}"
     family = next((family for family in values.FAMILIES if column.type in family), values.STRINGS[:2])
     new = g.pick(each for each in (*family, "text", "text") if each != column.type)
-    first = "" if column.type in DEFAULT_SURVIVES_NEW_TYPE else f"ALTER {column} DROP DEFAULT, "
+    first = "" if {column.type, new} <= DEFAULT_SURVIVES_NEW_TYPE else f"ALTER {column} DROP DEFAULT, "
     return f"{first}ALTER {column} TYPE {new}{g.maybe(f' USING {column}::{new}', 0.3 * may_use)}"
 
 
