@@ -97,3 +97,17 @@ def index_method_for_any_type(d):
 def deferrable_arbiter(d):
     """Both refuse ON CONFLICT on a deferrable key, but PostgreSQL only once a row reaches that key's index."""
     return "ON CONFLICT does not support deferrable" in d.actual.message and d.expected.tag != "INSERT 0 1"
+
+
+@known
+def update_shifts_keys(d):
+    """Unique keys are checked after all rows have changed (docs/triggers.md), and in PostgreSQL after each row."""
+    key = re.search(r"Key \((.+?)\)=", d.expected.message) if d.expected.sqlstate == "23505" else None
+    return key and not d.actual.sqlstate and any(f"{column} + " in d.statement for column in key[1].split(", "))
+
+
+@known
+def name_of_copied_key(d):
+    """LIKE names a key after its columns. PostgreSQL uses the names that they had when the original was created."""
+    missing = re.match(r'constraint "(t\d+)_.*_key\d*" .* does not exist', d.actual.message)
+    return missing and re.search(rf"(?s) RENAME .*(TABLE|PARTITION) {missing[1]} ", "\n".join(d.steps[:-1]))
