@@ -64,14 +64,18 @@ def ddl_beside_deferred_checks(d):
 
 @known
 def first_of_several_mistakes(d):
-    """A statement that DDL has broken twice reports the other mistake, because SET is bound before WHERE."""
+    """Both refuse a statement with two mistakes, but check them in another order, such as SET before WHERE."""
+    if d.expected.message.startswith("cannot alter type of a column used"):
+        return d.actual.sqlstate == "42804" or d.actual.sqlstate.startswith("22")
     states = {d.expected.sqlstate, d.actual.sqlstate}
     return len(states) == 2 and states <= {"42703", "42883", "42804", "22P02", "22007", "22008", "428C9"}
 
 
 @known
-def foreign_key_between_number_types(d):
-    """Any number type can reference any other (docs/definitions.md). PostgreSQL needs an implicit cast."""
+def foreign_key_between_types(d):
+    """Any number type can reference any other, but dates and timestamps need equal types (docs/definitions.md)."""
+    if re.search(r"incompatible types: (date|timestamp).* and (date|timestamp)", d.actual.message):
+        return True
     types = r"incompatible types: (numeric|real|double precision) and (\w*int\w*|numeric|amount)\."
     return re.search(types, d.expected.message) and not d.actual.sqlstate.startswith("42")
 
