@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 
 RELATIONS = """
-SELECT c.oid::regclass::text, c.relkind::text,
+SELECT c.oid::regclass::text, c.relkind::text, relpersistence = 't',
        (SELECT inhparent::regclass::text FROM pg_inherits WHERE inhrelid = c.oid),
        (SELECT partstrat::text FROM pg_partitioned_table WHERE partrelid = c.oid),
        pg_get_expr(c.relpartbound, c.oid),
@@ -43,6 +43,7 @@ class Relation:
     name: str
     kind: str
     """As in pg_class.relkind."""
+    is_temporary: bool
     parent: str | None
     strategy: str | None
     bound: str | None

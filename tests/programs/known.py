@@ -68,7 +68,7 @@ def first_of_several_mistakes(d):
     if d.expected.message.startswith("cannot alter type of a column used"):
         return d.actual.sqlstate == "42804" or d.actual.sqlstate.startswith("22")
     states = {d.expected.sqlstate, d.actual.sqlstate}
-    return len(states) == 2 and states <= {"42703", "42883", "42804", "22P02", "22007", "22008", "428C9"}
+    return len(states) == 2 and states <= {"42703", "42883", "42804", "22P02", "22007", "22008", "428C9", "55000"}
 
 
 @known

@@ -22,6 +22,8 @@ def create_function(g):
         f"LANGUAGE sql AS $$ {query} $$",
         f"LANGUAGE plpgsql AS $$ BEGIN {_change(g)}; RETURN ({query}); END $$",
     ]
+    if table.is_temporary:
+        del bodies[0]  # A known difference: the stored text of a body records no dependency on a temporary table.
     yield f"CREATE FUNCTION {name}(x integer) RETURNS bigint {g.maybe('SECURITY DEFINER ', 0.3)}{g.choice(bodies)}"
     yield f"SELECT {name}(1)"
 
