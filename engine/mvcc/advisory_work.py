@@ -31,7 +31,7 @@ def advisory(purpose: str, fallback: Callable[[], object] = lambda: None) -> Cal
             except Exception:
                 if monotonic() >= _quiet_until.get(purpose, 0.0):
                     _quiet_until[purpose] = monotonic() + _QUIET_S
-                    log.exception("could not %s; no data is affected", purpose)
+                    log.exception("could not %s; no data is affected", purpose, stack_info=True)
                 return fallback()
 
         return cast(F, guarded)

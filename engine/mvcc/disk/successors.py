@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.layouts import Item
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.memory import COLUMN_BYTES, ROW_BYTES
 from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.storage import AFTER_ALL, Writes
 from exdbsql.engine.mvcc.table import TableStore
@@ -72,9 +73,11 @@ class DiskTakeover:
     def rows(self, projection: Projection) -> None:
         """See `Inheritance`."""
         self._projection, store = projection, self._store
-        store._adopt_contents(
-            _Patched(self._old.projected(store, projection), dict.fromkeys(self._omitted), self._count)
-        )
+        contents = _Patched(self._old.projected(store, projection), dict.fromkeys(self._omitted), self._count)
+        if self._omitted:  # Until `complete`, reads cache these rows too, and they need not have the new types.
+            stored = self._old.row_bytes // self._old.versions.count
+            contents._size_of = lambda row: ROW_BYTES + COLUMN_BYTES * len(row) + stored
+        store._adopt_contents(contents)
 
     def entries(self, index: Index, former: Index) -> None:
         """See `Inheritance`. Readers skip the entries of omitted rows."""

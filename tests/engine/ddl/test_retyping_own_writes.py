@@ -29,12 +29,13 @@ def reopen(tmp_path):
 
 
 @pytest.mark.parametrize("write", WRITES)
-@pytest.mark.parametrize("columns", ["id int PRIMARY KEY, v int", "id int, v int", "id int PRIMARY KEY, v int UNIQUE"])
-def test_commits_and_recovers(reopen, columns, write):
+@pytest.mark.parametrize("columns", ["id int PRIMARY KEY, v int", "id int UNIQUE, v int", "id int, v int UNIQUE"])
+@pytest.mark.parametrize("storage", ["memory", pytest.param("disk", marks=pytest.mark.rocksdb)])
+def test_commits_and_recovers(reopen, storage, columns, write):
     con = reopen()
     con.execute("CREATE EXTENSION citext")
     for number, (name, using) in enumerate(TYPES.items()):
-        con.execute(f"CREATE TABLE t ({columns})")
+        con.execute(f"CREATE TABLE t ({columns}) WITH (storage = {storage})")
         con.execute("INSERT INTO t VALUES (1, 10), (2, 20), (3, NULL)")
         con.commit()
         con.execute(write)
