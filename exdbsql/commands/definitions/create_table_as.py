@@ -59,7 +59,11 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
         schema = require_schema(transaction.below, schema_of(statement.name))
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
     keeps_padding = statement.with_data and not in_startup_schema()
-    found = [(one.padded_type if keeps_padding else None) or one.type for one in query.statement.columns or ()]
+    # A scalar stays text, because programs may store longer values in it later.
+    found = [
+        (one.padded_type if keeps_padding and one.type.is_array else None) or one.type
+        for one in query.statement.columns or ()
+    ]
     kept = found if statement.on_commit is not None else [storable_type(session, one) for one in found]
     if in_startup_schema():
         found, kept = ([_startup_type(one) for one in kinds] for kinds in (found, kept))
