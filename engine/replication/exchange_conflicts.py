@@ -48,7 +48,7 @@ class Conflicts:
         more = self.count - len(self._named)
         sides = f"both here ({by}) and on node {source} (by node {node_of(theirs[0])})"
         return ConflictError(
-            f"{key} of table {table} was inserted again after an eviction, so it was written {sides}"
+            f"{key} of table {table} was inserted again after an eviction, so this node and node {source} have two rows for it"
             if is_reinsert
             else f"{key} of table {table} was changed {sides} since their last exchange",
             detail=f"{self.count} rows conflict; the others: {others}{f', and {more} more' if more else ''}."

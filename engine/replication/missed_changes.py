@@ -7,6 +7,7 @@ The commit of the shipment leaves them as gaps in the receiver's knowledge, so e
 
 import logging
 
+from exdbsql.engine.mvcc.conflict_log import MAX_ENTRIES
 from exdbsql.engine.mvcc.version_vectors import node_of
 from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.knowledge import Knowledge
@@ -29,7 +30,8 @@ def replaced_warning(table: str, node: int, count: int) -> str:
     """Return the warning that inserts after an eviction have replaced rows on a node."""
     return (
         f"inserts of evicted keys have replaced {count} {'row' if count == 1 else 'rows'} of table "
-        f"{without_prefixes(table)} on node {node}; see exdb_conflicts there, and set strict_conflicts to prevent this"
+        f"{without_prefixes(table)} on node {node}; exdb_conflicts there keeps at most {MAX_ENTRIES}; "
+        "set strict_conflicts to prevent this"
     )
 
 

@@ -80,6 +80,7 @@ class ReplicatedStateMachine:
 
     Attributes:
         starting: the storage during recovery, then None.
+        level: the feature level at the applied position.
         has_failed: whether an entry could not be applied.
         early: the rows that this node sent before committing, or None.
         broker: receives the notifications of committed transactions in log order.

@@ -154,7 +154,8 @@ def verify(path: Path, digests: bool, no_replay: bool) -> None:
 def salvage(folder: Path, file: Path) -> None:
     """Write a backup of a data directory that does not open to FILE.
 
-    The backup ends before the first log record that cannot be applied. DIR is not changed.
+    The backup ends before the first log record that cannot be applied. DIR is not changed, and damaged files are
+    refused.
     """
     from exdbsql.backup.salvage import salvage
 
