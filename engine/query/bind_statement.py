@@ -12,7 +12,7 @@ from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.queries.with_clause import CommonTables
 from exdbsql.engine.query.binder.routines import routine_calls
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.system.version_check import Parts, check_versions
+from exdbsql.engine.query.binder.system.version_check import Parts, may_read_versions
 from exdbsql.engine.query.definitions.code_privileges import index_requirements
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OneRow, OutputColumn, Plan, Project, output_columns, walk
@@ -41,7 +41,7 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, statistics
     if isinstance(tree, syntax.Query) and not any(isinstance(part, syntax.Change) for part in parts):
         results = () if context.variables is None else context.variables.results
         plan = settle(context, QueryBinder(context).bind(tree, None), results)
-        check_versions(context, (plan, ()), _parts)
+        _check_versions(context, (plan, ()))
         plan = collate_statement(context, plan)
         optimised = optimise(_flattened(plan, context, statistics), statistics)
         if context.variables is not None and context.variables.variables.row_limit:
@@ -67,6 +67,13 @@ def result_columns(tree: syntax.Statement, context: StatementContext) -> tuple[O
     if isinstance(main, Plan):
         return None if isinstance(tree, syntax.ProcedureCall) else output_columns(main)
     return None if main.returning is None else main.returning.columns
+
+
+def _check_versions(context: StatementContext, parts: Parts) -> None:
+    if may_read_versions(context):
+        from exdbsql.engine.query.binder.system.version_calls import check_versions  # It loads the PL/pgSQL parser.
+
+        check_versions(context, parts, _parts)
 
 
 def _parts(tree: syntax.Statement, context: StatementContext) -> Parts:
@@ -98,7 +105,7 @@ def _procedure_call(node: syntax.Call, context: StatementContext) -> Plan:
 def _with_changes(tree: syntax.Statement, context: StatementContext, statistics: DatabaseStatistics) -> BoundStatement:
     """A statement that changes a table, itself or in its WITH. All of its parts see the tables as they were before it."""
     main, ctes = _parts(tree, context)
-    check_versions(context, (main, ctes), _parts)
+    _check_versions(context, (main, ctes))
     collated = {number: collate_statement(context, part, ctes) for number, part in ctes}
     kept, main = collated, collate_statement(context, main, ctes)
     if is_enabled(single_use_tables.apply):

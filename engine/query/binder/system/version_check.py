@@ -1,172 +1,38 @@
-"""Applies :mod:`.version_flow` to a statement, and follows versions into and out of the functions that it calls."""
+"""Tells which statements may read ``xmin``. Only those load and run the analysis of :mod:`.version_flow`."""
 
 import re
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Callable
 from typing import Final
 
-from exdbsql.engine.query.binder.routines.declared_types import DeclaredTypes
-from exdbsql.engine.query.binder.system.version_flow import NOTHING, Value, VersionFlow, field, record, versions
-from exdbsql.engine.query.ir.plan import Plan, output_columns
+from exdbsql.engine.query.ir.plan import Plan
 from exdbsql.engine.query.ir.statements import Change
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements
-from exdbsql.engine.query.semantics.variables import VariableUses
-from exdbsql.engine.txn.routine_host import RoutineCall, Variable, Variables
 from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.errors import DatabaseError, NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.plpgsql import nodes
-from exdbsql.schema.plpgsql.parser import parse_body
-from exdbsql.schema.plpgsql.source import Heading
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.syntax.parse import parse_statement
-from exdbsql.schema.types.pseudo_types import VOID
-from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, SqlType, record_of
 
 Parts = tuple[Plan | Change, tuple[tuple[int, Plan | Change], ...]]
 """A bound statement, and the common tables that it does not contain."""
 Bind = Callable[[syntax.Statement, StatementContext], Parts]
 
-_MAX_DEPTH: Final = 4
-_WORD: Final = re.compile(r"\w+")
+WORD: Final = re.compile(r"\w+")
 
 
-def check_versions(context: StatementContext, parts: Parts, bind: Bind) -> None:
-    """Raise 0A000 if a statement takes ``xmin`` for a transaction ID. `bind` binds the statements of functions."""
+def may_read_versions(context: StatementContext) -> bool:
+    """Whether a bound statement reads ``xmin``, or calls a function that may."""
     calls = any(one.privilege == "EXECUTE" for one in context.requirements)
-    if context.reads_xmin or (calls and len(_version_words(context.dictionary)) > 1):
-        VersionFlow(context, _Functions(bind).result).statement(*parts)
+    return context.reads_xmin or (calls and len(version_words(context.dictionary)) > 1)
 
 
-def _version_words(dictionary: Dictionary) -> set[str]:
+def version_words(dictionary: Dictionary) -> set[str]:
     """``xmin``, and the names of the views and routines that may read it. Only bodies with one of these are bound."""
-    if _version_words not in dictionary.cache:
+    if version_words not in dictionary.cache:
         texts = [(name, view.query) for name, view in dictionary.views.items()]
         texts += [(name, one.body) for name, overloads in dictionary.routines.items() for one in overloads]
         words, texts = ["xmin"], [(name, text.lower()) for name, text in texts]
         for word in words:
-            users = (name for name, text in texts if word in text and word in _WORD.findall(text))
-            words += {one for name in users for one in _WORD.findall(bare_name(name).lower())} - set(words)
-        dictionary.cache[_version_words] = set(words)
-    found: set[str] = dictionary.cache[_version_words]
+            users = (name for name, text in texts if word in text and word in WORD.findall(text))
+            words += {one for name in users for one in WORD.findall(bare_name(name).lower())} - set(words)
+        dictionary.cache[version_words] = set(words)
+    found: set[str] = dictionary.cache[version_words]
     return found
-
-
-class _Functions:
-    """Analyzes the bodies of functions. A statement that does not bind now reports its error when it runs."""
-
-    def __init__(self, bind: Bind) -> None:
-        self._bind = bind
-
-    def result(self, caller: VersionFlow, call: RoutineCall, args: list[Value]) -> Value:
-        routine, context = call.routine, caller.context
-        if routine in context.inlining or len(context.inlining) >= _MAX_DEPTH:
-            return NOTHING
-        if not versions(*args) and _version_words(context.dictionary).isdisjoint(_WORD.findall(routine.body.lower())):
-            return NOTHING
-        if routine.language == "plpgsql":
-            return self._procedural(caller, call, args)
-        result = NOTHING
-        for one in body_statements(routine) if routine.language == "sql" else ():
-            result = _as(call.result_type, *self._row(caller, call, one.text, SqlArguments(call), args.__getitem__))
-        return result
-
-    def _row(
-        self, caller: VersionFlow, call: RoutineCall, text: str, variables: Variables, value_of: Callable[..., Value]
-    ) -> tuple[Value, SqlType]:
-        """The result row of one statement, and its type."""
-        outer, uses = caller.context, VariableUses(variables)
-        try:
-            parsed = parse_statement(text, in_routine=True)
-            context = StatementContext.in_routine(parsed, outer.session_names or outer.names, uses)
-            context.inlining, context.only_checks = (*outer.inlining, call.routine), True
-            main, ctes = self._bind(parsed.tree, context)
-        except DatabaseError:
-            return NOTHING, record_of(())
-        columns = output_columns(main) if isinstance(main, Plan) else main.returning.columns if main.returning else ()
-        given, row = [value_of(one.key) for one in uses.uses], NOTHING
-        # A statement of PL/pgSQL that gets no version checks itself, and only if it runs.
-        with suppress(*() if versions(*given) or call.routine.language == "sql" else (NotSupportedError,)):
-            row = record(VersionFlow(context, self.result, caller, given).statement(main, ctes))
-        return row, record_of((one.name, one.type or TEXT) for one in columns)
-
-    def _procedural(self, caller: VersionFlow, call: RoutineCall, args: list[Value]) -> Value:
-        """Follow the assignments of a PL/pgSQL body in the order of its text."""
-        routine, named, inputs, outputs = call.routine, {"found": nodes.Variable("found", BOOLEAN)}, [], []
-        for number, (one, kind) in enumerate(zip(routine.arguments, call.argument_types, strict=True), 1):
-            named[f"${number}"] = named[one.name] = variable = nodes.Variable(one.name, kind)
-            inputs += [variable] * (one.mode not in ("out", "table"))
-            outputs += [variable] * (one.mode in ("out", "inout", "table"))
-        scope = nodes.Scope(None, nodes.Label(bare_name(routine.name)), named)
-        heading = Heading(scope.label.name, scope, routine.returns_set, call.result_type == VOID, bool(outputs))
-        try:
-            block = parse_body(routine.body, heading, DeclaredTypes(caller.context.catalog_names)).block
-        except DatabaseError:
-            return NOTHING
-        state, result = _Locals(scope, dict(zip(inputs, args, strict=False))), NOTHING
-        for sql, targets in _steps([block]):
-            state.scope = sql.scope
-            row, kind = self._row(caller, call, sql.text, state, state.value)
-            if targets is None:
-                result |= _as(call.result_type, row, kind)
-            else:
-                state.assign(targets, row, kind)
-        return result | (state.value(outputs[0]) if len(outputs) == 1 else record(map(state.value, outputs)))
-
-
-def _as(target: SqlType, row: Value, kind: SqlType) -> Value:
-    """A result row as a value of `target`, which takes either all columns or the first."""
-    is_whole = [one.is_record for _, one in kind.attributes or ()] == [True]
-    return row if target.is_record and not is_whole else field(row, 0)
-
-
-class _Locals(Variables):
-    """The variables of a PL/pgSQL body, with their latest values."""
-
-    on_conflict = "use_column"
-
-    def __init__(self, scope: nodes.Scope, values: dict[nodes.Variable, Value]) -> None:
-        self.scope, self._values = scope, values
-        self._records: dict[nodes.Variable, SqlType] = {}
-
-    def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
-        found = self.scope.find(parts)
-        return found and (Variable(found[0], self._records.get(found[0], found[0].type)), found[1])
-
-    def numbered(self, number: int) -> Variable | None:
-        found = self.named([f"${number}"])
-        return found and found[0]
-
-    def value(self, variable: nodes.Variable) -> Value:
-        return self._values.get(variable, NOTHING)
-
-    def assign(self, targets: Sequence[nodes.Reference], row: Value, kind: SqlType) -> None:
-        for at, (variable, name) in enumerate(targets):
-            if name is None:
-                self._values[variable] = field(row, at) if at else _as(variable.type, row, kind)
-                self._records[variable] = kind if variable.is_dynamic else variable.type
-
-
-def _steps(body: nodes.Body) -> Iterator[tuple[nodes.Sql, Sequence[nodes.Reference] | None]]:
-    """The static SQL of a body, each with the targets of its result. None stands for the function's result."""
-    for node in body:
-        match node:
-            case nodes.Block():
-                yield from ((one.default, [nodes.Reference(one)]) for one in node.variables if one.default)
-                yield from _steps([*node.body, *(one for handler in node.handlers for one in handler.body)])
-            case nodes.If():
-                for condition, branch in node.branches:
-                    yield condition, ()
-                    yield from _steps(branch)
-                yield from _steps(node.otherwise or ())
-            case nodes.Assign():
-                yield node.value, () if node.path else [nodes.Reference(node.variable)]
-            case nodes.Execute(query=nodes.Sql() as sql) | nodes.ForQuery(query=nodes.Sql() as sql):
-                yield sql, node.targets
-            case nodes.Return(value=nodes.Sql() as sql) | nodes.ReturnNext(value=nodes.Sql() as sql):
-                yield sql, None
-            case nodes.ReturnQuery(query=nodes.Sql() as sql):
-                yield sql, None
-        if isinstance(node, nodes.Loop):
-            yield from _steps(node.body)
