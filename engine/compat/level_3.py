@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
+from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 
@@ -12,6 +13,7 @@ _TABLE_FORMS: Final[dict[str, Callable[[Table], bool]]] = {
 """The test for each newer form of a table, by its name in messages."""
 
 
-def level_4_forms(dictionary: Dictionary) -> list[str]:
-    """Describe each form in a dictionary that needs level 4."""
-    return [form for form, is_in in _TABLE_FORMS.items() if any(map(is_in, dictionary.tables.values()))]
+def level_4_forms(before: Dictionary, made: Dictionary) -> list[str]:
+    """Describe each form that needs level 4 in the tables that DDL has created or changed."""
+    tables = [new for _, new in changed_tables(before, made) if new is not None]
+    return [form for form, is_in in _TABLE_FORMS.items() if any(map(is_in, tables))]
