@@ -18,6 +18,7 @@ from exdbsql.engine.ddl.definitions import (
     finish_definitions,
     install_schema_change,
     newly_triggered,
+    report_dropped_rows,
     with_new_triggers,
 )
 from exdbsql.engine.ddl.index_problems import review_table
@@ -297,8 +298,9 @@ def apply_with_ddl(
     for table_id in rekeyed:
         database.certification.claims.note_new_keys(position, table_id)
     triggered = with_new_triggers(database.dictionary, schema_change)
+    report_dropped_rows(database, schema_change)
     with halting(database):  # The new tables are incomplete without the entry's rows.
-        install_schema_change(database, schema_change)
+        install_schema_change(database, schema_change, is_reported=True)
         replaced = (store for store, _ in schema_change.rebuilt_tables.values())
         rewritten = [store for store in dict.fromkeys((*replaced, *triggered)) if store.kind is REPLICATED]
         mark: Mapping[Key, Row | None] = {REWRITTEN: None}

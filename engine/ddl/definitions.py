@@ -199,13 +199,20 @@ def complete_installation(database: SchemaOwner) -> None:
 
 
 def install_schema_change(
-    database: SchemaOwner, schema_change: SchemaChange, rows: Callable[[], None] | None = None
+    database: SchemaOwner,
+    schema_change: SchemaChange,
+    rows: Callable[[], None] | None = None,
+    *,
+    is_reported: bool = False,
 ) -> None:
-    """Install a prepared change under the commit lock. `rows` publishes the accompanying row version."""
+    """Install a prepared change under the commit lock. `rows` publishes the accompanying row version.
+
+    With `is_reported`, the caller has called `report_dropped_rows`.
+    """
     if schema_change.made is database.dictionary:
         return
-    if rows is None:  # `adopt` has reported those of a snapshot
-        _report_dropped_rows(database, schema_change)
+    if rows is None and not is_reported:  # `adopt` has reported those of a snapshot
+        report_dropped_rows(database, schema_change)
     before = Definitions(database.dictionary, database.tables)
     held = footprint_of(filter(None, map(database.tables_by_id.get, schema_change.touched)))
     database.in_force = None
@@ -222,7 +229,8 @@ def install_schema_change(
     database.placement.place(filter(None, map(schema_change.stores.get, schema_change.touched)))
 
 
-def _report_dropped_rows(database: SchemaOwner, schema_change: SchemaChange) -> None:
+def report_dropped_rows(database: SchemaOwner, schema_change: SchemaChange) -> None:
+    """Have the node-local rows saved that a change would drop. If that fails, the tables are unchanged."""
     before, made = database.dictionary, schema_change.made
     lost: list[DoubtfulRows] = []
     for store in schema_change.dropped:
