@@ -1,5 +1,6 @@
 """Durable nodes whose checkpoints refer to tables on disk."""
 
+import re
 import shutil
 
 import pytest
@@ -75,7 +76,8 @@ def test_a_failed_read_stops_the_node_and_aborts_nothing(tmp_path, caplog, state
             position = victim.engine.applied_position
             victim.engine.disk.rocks.get = victim.engine.disk.rocks.cursor = fail
             con.execute(statement)
-            eventually(lambda: "node 2 stops: a table file is damaged: 000009.sst" in caplog.text)
+            stop = r"node 2 stops: cannot apply log entry \d+ from node 0: a table file is damaged: 000009\.sst"
+            eventually(lambda: re.search(stop, caplog.text))
             assert victim.engine.applied_position == position
         made.crash(2)
         made.start(2)

@@ -160,7 +160,7 @@ def _live(world: Life) -> None:
 
 
 def _failure(world: Life, told: Sequence[str], error: Exception, kind: str) -> SeedFailure:
-    what = f"seed {world.seed} at {world.now} ms: {type(error).__name__}: {error}"
+    what = f"seed {world.seed} at {world.now} ms: {type(error).__name__}: {error}".replace("\n", " ")
     return SeedFailure("\n".join([*told, what, REPLAY.format(seed=world.seed, kind=kind).rstrip()]))
 
 
