@@ -16,6 +16,7 @@ import itertools
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.garbage import Garbage
@@ -80,7 +81,7 @@ class Installation:
             raise self._failure
         self.steps_done += 1
         try:
-            with halting(self._database):
+            with halting(self._database, DiskError):
                 return next(self._steps, None)
         except BaseException as error:
             self._failure = error

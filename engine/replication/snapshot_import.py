@@ -10,6 +10,7 @@ from exdbsql.engine.ddl.column_ids import with_own_column_ids
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.replication.received_tables import ReceivedTables
@@ -126,7 +127,7 @@ class SnapshotImport:
         """
         self.require_complete()
         database = self._database
-        with database.commit_lock, halting(database):
+        with database.commit_lock, halting(database, DiskError):  # `adopt` can refuse before it changes a table.
             dictionary = with_own_column_ids(database.dictionary, self._dictionary)
             adopt(database, dictionary, rows=lambda: self._publish_rows(committed))
             database.state_replaced_at = database.head[0]

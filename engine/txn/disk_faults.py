@@ -71,9 +71,9 @@ def _failure(cause: Exception) -> DiskError:
 
 
 @contextmanager
-def halting(database: "EngineState") -> Iterator[None]:
-    """Call `halt` if the block, which applies a logged commit, fails."""
+def halting(database: "EngineState", faults: type[Exception] = Exception) -> Iterator[None]:
+    """Call `halt` if the block, which applies a logged commit, raises one of `faults`."""
     try:
         yield
-    except Exception as cause:
+    except faults as cause:
         raise halt(database, cause) from cause
