@@ -178,7 +178,7 @@ TRUE = {
     ],
     "catalogs": [
         "SELECT count(*) = 0 FROM pg_attribute WHERE attrelid = 't'::regclass AND attnum < 0",
-        "CREATE MATERIALIZED VIEW m AS SELECT 1::oid AS o; SELECT pg_typeof(o) = 'bigint'::regtype FROM m",
+        "CREATE MATERIALIZED VIEW m AS SELECT 1::oid AS o; SELECT pg_typeof(o) = 'oid'::regtype FROM m",
         "SELECT count(*) = 0 FROM pg_index WHERE indrelid = 'pg_class'::regclass",
     ],
     "postgresql-clients": ["SELECT pg_typeof(pg_sleep(0)) = 'text'::regtype", "BEGIN; VACUUM t; SELECT id = 1 FROM t"],
