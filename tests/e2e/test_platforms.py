@@ -131,4 +131,5 @@ def test_a_member_without_rocksdict_follows_tables_on_disk(tmp_path):
         shutil.rmtree(log_folder)
         cluster.start(2)
         cluster.wait_for_rows(2, "t")
-        assert "snapshot" in cluster.log(2)
+        # A snapshot defines the table once. A replay of the log would warn again at ALTER TABLE.
+        assert cluster.log(2, 1000).rpartition("serves SQL")[2].count('table "t" stays in memory') == 1
