@@ -51,6 +51,8 @@ class Disk:
         work_s: estimates the time to repeat all writes so far.
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
         failure: why the contents cannot be used any more, or None.
+        damage: describes a file of the database that is known to be damaged, or is "".
+        shortage: says why writes are refused for lack of space, or is "".
     """
 
     def __init__(self, folder: Path | None = None, memory_bytes: int = DEFAULT_MEMORY) -> None:
@@ -59,6 +61,7 @@ class Disk:
         self.work_s = 0.0
         self.is_committing: Callable[[], bool] = lambda: False
         self.failure: DiskError | None = None
+        self.damage = self.shortage = ""
         self.ranges = RangeCache()
         self._lock = new_reentrant_lock()
         self._numbers = count(1)
