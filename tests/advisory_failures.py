@@ -1,10 +1,11 @@
-"""Fails a test during which advisory work has failed, in its own process or in one that `forked` has started."""
+"""Fails a test during which advisory work or a background task has failed, also in a process that `forked` started."""
 
 import logging
 import os
 from pathlib import Path
 
 from exdbsql.engine.mvcc import advisory_work
+from exdbsql.schema.base import supervisor
 
 VARIABLE = "ADVISORY_FAILURES_FILE"
 
@@ -12,12 +13,14 @@ VARIABLE = "ADVISORY_FAILURES_FILE"
 def record():
     """Append this process's failures to the file that the environment names."""
     if VARIABLE in os.environ:
-        advisory_work.log.addHandler(logging.FileHandler(os.environ[VARIABLE], encoding="utf-8", delay=True))
+        for log in (advisory_work.log, supervisor.log):
+            log.addHandler(logging.FileHandler(os.environ[VARIABLE], encoding="utf-8", delay=True))
 
 
 def take():
     """Return and forget the failures so far."""
     advisory_work._quiet_until.clear()
+    supervisor.PROCESS.__init__()
     path = Path(os.environ[VARIABLE])
     if logged := path.read_text(encoding="utf-8"):
         os.truncate(path, 0)

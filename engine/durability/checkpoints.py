@@ -21,7 +21,6 @@ from exdbsql.engine.durability.replay_cost import ReplayCost
 from exdbsql.engine.log.wal import CheckpointFile, WriteAheadLog
 from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import Error
 
@@ -80,7 +79,7 @@ class Checkpoints:
         self._due_at_s = self._next_due_at_s = SHORT_REPLAY_S
         self._ddl_thread = 0
         self._schedule = DiskSchedule(database.disk, log, lambda: self._cost.load_s())
-        self._ticker = Ticker("exdbsql-checkpoints", self._tick)
+        self._ticker = Ticker("checkpoints", self._tick, database.supervisor)
 
     def follow(self) -> None:
         """Count the schema changes of the database from now on. Its state is that of the newest checkpoint."""
@@ -113,7 +112,6 @@ class Checkpoints:
         """Write checkpoints in the background whenever the disk is open. Recovery must have ended."""
         self._database.disk.add_ticker(self._ticker)
 
-    @in_own_context
     def _tick(self) -> bool:
         if self._database.disk.failure is not None:
             return False

@@ -13,6 +13,7 @@ from time import sleep
 from typing import Any, Final, Protocol
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.schema.base.supervisor import PROCESS
 
 LARGE: Final = 50_000
 """Fewer rows or entries are freed at once."""
@@ -69,8 +70,7 @@ class _Finalizer:
     def __del__(self) -> None:
         try:
             if containers := _large_containers(self._contents):
-                # Unlike `threading`, this takes no lock, which the code that the collector interrupted could hold.
-                _thread.start_new_thread(_free, (containers,))
+                PROCESS.start_bare("disposal", _free, containers)
         except (RuntimeError, TypeError, AttributeError):  # the interpreter is exiting, or `__init__` was interrupted
             pass
 

@@ -1,10 +1,9 @@
 """Runs a function on an empty call stack, so that its outcome does not depend on the caller's stack depth."""
 
-import threading
 from collections.abc import Callable
 from typing import TypeVar
 
-from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.schema.base.supervisor import PROCESS
 
 T = TypeVar("T")
 
@@ -18,16 +17,14 @@ def with_room(work: Callable[[], T]) -> T:
     results: list[T] = []
     errors: list[BaseException] = []
 
-    @in_own_context
     def run() -> None:
         try:
             results.append(work())
         except BaseException as error:  # noqa: BLE001  whatever it is belongs to the caller
             errors.append(error)
 
-    thread = threading.Thread(target=run, name="exdbsql deep statement", daemon=True)
     try:
-        thread.start()
+        thread = PROCESS.start("deep-statement", run)
     except RuntimeError as error:
         raise MemoryError(f"cannot start a thread: {error}") from error
     thread.join()

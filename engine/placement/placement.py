@@ -9,8 +9,7 @@ The place of a table affects no result, so a move is not logged, and the nodes o
 import logging
 from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager, closing, suppress
-from threading import Thread
-from time import monotonic, sleep
+from time import monotonic
 from typing import Any, Final, Protocol
 
 from exdbsql.engine.builds.pacing import Pacing
@@ -25,9 +24,9 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
-from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.supervisor import Supervisor, Task
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import StorageOption, Table
 
@@ -46,6 +45,7 @@ class Tables(Protocol):
     """The database state that placement uses."""
 
     disk: Disk
+    supervisor: Supervisor
     head: tuple[int, int]
     memory_limit: int | None
     memory_used: int
@@ -86,7 +86,7 @@ class Placement:
         self.moves: dict[TableStore, Move] = {}
         self._stepping = new_lock()
         self._sizes: dict[int, tuple[int, int]] = {}
-        self._mover: Thread | None = None
+        self._mover = Task("mover", self._move_next, database.supervisor)
         self._retry_at = 0.0
         self._is_closed = False
 
@@ -280,42 +280,36 @@ class Placement:
     @property
     def is_moving(self) -> bool:
         """Whether the thread has tables to move. Any commit may then have to finish a move."""
-        return self._mover is not None
+        return self._mover.is_running
 
     @advisory("start moving tables")
     def _start_mover(self) -> None:
-        if not (self._is_closed or (self._mover and self._mover.is_alive())):  # An error may have ended it.
-            mover = Thread(target=self._move_all, name="exdbsql-mover", daemon=True)
-            mover.start()
-            self._mover = mover
+        self._mover.start()
 
-    @in_own_context
-    def _move_all(self) -> None:
+    def _move_next(self) -> float | None:
         database = self._database
-        while True:
-            with database.commit_lock:
-                wanted = list(filter(self._is_misplaced, database.stores()))
-                wanted += [] if (budget := self.budget) is None else self._surplus(self._in_memory(), budget)
-                if self._is_closed or not wanted:
-                    self._mover = None
-                    return
-                store = next(filter(is_settled, filter(self._is_published, wanted)), None)
-                to_disk = store is not None and not store.is_on_disk
-            if store is None or monotonic() < self._retry_at:
-                sleep(_POLL_S)
-                database.prune()
-                continue
-            try:
-                self._run(self.move_steps(store, to_disk))
-            except DiskError as error:
-                self._give_up(store, error)
+        with database.commit_lock:
+            wanted = list(filter(self._is_misplaced, database.stores()))
+            wanted += [] if (budget := self.budget) is None else self._surplus(self._in_memory(), budget)
+            if self._is_closed or not wanted:
+                return None
+            store = next(filter(is_settled, filter(self._is_published, wanted)), None)
+            to_disk = store is not None and not store.is_on_disk
+        if store is None or monotonic() < self._retry_at:
+            database.prune()
+            return _POLL_S
+        try:
+            self._run(self.move_steps(store, to_disk))
+        except DiskError as error:
+            self._give_up(store, error)
+        return 0.0
 
     def wait(self) -> None:
         """Return once the thread has no table left to move. The caller holds no lock and no snapshot."""
-        while (mover := self._mover) is not None and mover.is_alive():
-            mover.join()
+        self._mover.join()
 
     def close(self) -> None:
         """Abandon the moves."""
         self._is_closed = True
+        self._mover.stop(0)
         self.moves.clear()

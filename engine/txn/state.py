@@ -45,6 +45,7 @@ from exdbsql.schema.base.hybrid_clock import wall_clock_us
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.persistent_map import PersistentMap
+from exdbsql.schema.base.supervisor import Supervisor
 from exdbsql.schema.errors import InterfaceError, NotSupportedError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -84,6 +85,7 @@ class EngineState:
         memory_used: estimated row bytes, counted only if there is a limit.
         disk: the files of the tables that are on disk.
         failure: why the database has halted (:mod:`.disk_faults`), or None.
+        supervisor: starts the background threads.
         placement: moves tables between memory and disk.
         installing: the tables into which a large exchange is being installed.
         hurry_installation: completes that installation, unless it has not changed a row yet.
@@ -145,6 +147,7 @@ class EngineState:
         self.memory_limit = memory_limit
         self.memory_used = self.memory_ceiling = 0
         self.allowed_growth: int | None = None
+        self.supervisor = Supervisor()
         self.placement = Placement(self, settings)
         self.disk = Disk(memory_bytes=self.placement.settings.cache_bytes(memory_limit))
         self.disk.is_committing = self.commit_lock.locked

@@ -56,7 +56,7 @@ class BackupSchedule(Schedule):
         all_nodes: bool,
         is_durable: bool,
     ) -> None:
-        super().__init__("exdbsql-backup", interval_s)
+        super().__init__("backup", interval_s)
         self._source, self._folder, self._name = source, folder, re.sub(r"[^\w-]", "_", name)
         self._keep, self._all_nodes = keep, all_nodes
         self._generation = 0 if is_durable else secrets.randbits(64)

@@ -1,11 +1,12 @@
 """Repeats a node's background job, such as a backup, at a fixed interval."""
 
-import threading
 from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from contextlib import contextmanager
-from time import monotonic
+from time import monotonic, sleep
 from typing import Final
+
+from exdbsql.schema.base.supervisor import PROCESS, Supervisor, Task
 
 RETRY_S: Final = 60.0
 START_S: Final = 10.0
@@ -14,53 +15,60 @@ _STOP_S: Final = 5.0
 
 
 class Schedule(ABC):
-    """A job with its own thread, so its runs never overlap. A run that outlasts the interval delays the next one.
+    """A job whose runs never overlap. A run that outlasts the interval delays the next one.
 
     Attributes:
         stopped: set when the job must end.
     """
 
-    def __init__(self, thread_name: str, interval_s: float) -> None:
+    def __init__(self, name: str, interval_s: float) -> None:
         self.interval_s = interval_s
-        self.stopped = threading.Event()
-        self.thread = threading.Thread(target=self._run, name=thread_name, daemon=True)
+        self.task = Task(name, self._step)
+        self.stopped = self.task.stopped
+        self._due: float | None = None
+        self._is_retry = False
 
     @abstractmethod
     def run_once(self) -> bool:
-        """Run the job, and return whether it succeeded. It must report its failures instead of raising them."""
-
-    def retry(self) -> bool:
-        """Repeat what the last run failed to do."""
-        return self.run_once()
+        """Run the job, and return whether it succeeded."""
 
     def pause_s(self) -> float:
         """The least time until the next run, at the start and after a retry. The interval limits it."""
         return 0.0
 
+    @property
+    def is_running(self) -> bool:
+        """Whether the job has a thread."""
+        return self.task.is_running
+
     def stop(self) -> None:
         """Ask the job to end, without waiting. Any thread may call this, also repeatedly."""
-        self.stopped.set()
+        self.task.stop(0)
 
-    def _run(self) -> None:
-        due = monotonic() + min(max(self.pause_s(), START_S), self.interval_s)
-        while not self.stopped.wait(due - monotonic()):
-            due = monotonic() + self.interval_s
-            succeeded = self.run_once()
-            while not succeeded and monotonic() + RETRY_S < due and not self.stopped.wait(RETRY_S):
-                succeeded = self.retry()
-                due = max(due, monotonic() + min(self.pause_s(), self.interval_s))
+    def _step(self) -> float:
+        if self._due is None:
+            self._due = 0.0
+            return min(max(self.pause_s(), START_S), self.interval_s)
+        began, succeeded = monotonic(), self.run_once()
+        if self._is_retry:
+            self._due = max(self._due, monotonic() + min(self.pause_s(), self.interval_s))
+        else:
+            self._due = began + self.interval_s
+        self._is_retry = not succeeded and monotonic() + RETRY_S < self._due
+        return RETRY_S if self._is_retry else self._due - monotonic()
 
 
 @contextmanager
-def running(*schedules: Schedule) -> Iterator[None]:
+def running(*schedules: Schedule, supervisor: Supervisor = PROCESS) -> Iterator[None]:
     """Run the schedules during the block. Its end cancels their jobs, and waits for them for a limited time."""
     try:
         for schedule in schedules:
-            schedule.thread.start()
+            schedule.task.supervisor = supervisor
+            schedule.task.start()
         yield
     finally:
         deadline = monotonic() + _STOP_S
-        while (alive := [one for one in schedules if one.thread.is_alive()]) and monotonic() < deadline:
+        while (alive := [one for one in schedules if one.is_running]) and monotonic() < deadline:
             for schedule in alive:
                 schedule.stop()  # repeated, because a job may begin to wait just after a cancellation
-            alive[0].thread.join(0.05)
+            sleep(0.01)

@@ -4,7 +4,6 @@ The standard library's pool allocates a future with a lock and a condition for e
 fifth of the CPU time of a network request.
 """
 
-import logging
 import threading
 from collections.abc import Callable
 from contextlib import suppress
@@ -12,7 +11,7 @@ from queue import Empty, SimpleQueue
 from time import monotonic
 from typing import Final
 
-log = logging.getLogger("exdbsql.workers")
+from exdbsql.schema.base.supervisor import PROCESS, Supervisor
 
 Work = Callable[[], object]
 
@@ -25,10 +24,11 @@ class Workers:
 
     Args:
         most: the maximum number of threads. Below it, a blocked task does not delay other tasks.
-        name: the prefix of the thread names.
+        name: the name under which `supervisor` starts the threads and reports the failures of tasks.
     """
 
-    def __init__(self, most: int, name: str) -> None:
+    def __init__(self, most: int, name: str, supervisor: Supervisor = PROCESS) -> None:
+        self.supervisor = supervisor
         self._most = most
         self._exempt: set[object] = set()
         self._name = name
@@ -63,17 +63,12 @@ class Workers:
 
     def _grow(self) -> None:
         while len(self._threads) < min(self._unfinished, self._most + len(self._exempt)) and not self._has_ended:
-            thread = threading.Thread(target=self._work, name=f"{self._name}_{len(self._threads)}", daemon=True)
-            thread.start()
-            self._threads.append(thread)
+            self._threads.append(self.supervisor.start(self._name, self._work))
             self._grew_at = monotonic()
 
     def _work(self) -> None:
         while (work := self._queue.get()) is not None:
-            try:
-                work()
-            except BaseException:
-                log.exception("%s: a bug", self._name)
+            self.supervisor.attempt(self._name, work)
             del work  # what it holds must not live until the next one comes
             with self._lock:
                 self._unfinished -= 1

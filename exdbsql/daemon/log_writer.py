@@ -8,13 +8,13 @@ import json
 import logging
 import os
 import sys
-import threading
 from contextlib import suppress
 from datetime import datetime
 from queue import SimpleQueue
 from typing import Final, Self, TextIO
 
 from exdbsql.engine.durability import progress
+from exdbsql.schema.base.supervisor import PROCESS
 
 LAST_WORDS_S: Final = 1.0
 """How long the end of the process waits for what was said last."""
@@ -32,7 +32,6 @@ class Output(logging.Handler):
         self.addFilter(lambda record: record.levelno >= logging.WARNING or record.name == progress.log.name)
         self._as_json = as_json
         self._queue: SimpleQueue[tuple[TextIO | None, str] | None] = SimpleQueue()
-        self._thread = threading.Thread(target=self._write, name="exdbsql-output", daemon=True)
 
     def say(self, line: str) -> None:
         """Write a line to standard output, soon."""
@@ -58,7 +57,7 @@ class Output(logging.Handler):
         self._queue.put((stream, line))
 
     def __enter__(self) -> Self:
-        self._thread.start()
+        self._thread = PROCESS.start("output", self._write)
         if not logging.root.handlers:
             logging.root.addHandler(self)
             progress.log.setLevel(logging.INFO)

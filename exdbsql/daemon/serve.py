@@ -13,7 +13,6 @@ import os
 import secrets
 import signal
 import sys
-import threading
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, wait
 from contextlib import contextmanager, suppress
@@ -120,7 +119,7 @@ class NodeProcess:
     def run(self, until_eof: bool = False) -> None:
         """Serve until the end; see :func:`serve`."""
         if until_eof:
-            threading.Thread(target=self._stop_at_eof, name="exdbsql-input", daemon=True).start()
+            self.database.engine.supervisor.start("input", self._stop_at_eof)
         try:
             switch_interval.lower(self, SWITCH_INTERVAL_S)
             self._serve()
@@ -142,7 +141,7 @@ class NodeProcess:
                 self._greet()
                 if self.database.replication is not None:
                     self._listening = asyncio.run_coroutine_threadsafe(self._listen(), self.service.loop)
-                with running(*self._schedules):
+                with running(*self._schedules, supervisor=self.database.engine.supervisor):
                     self._wait_for_end()
             finally:
                 if self.http is not None:

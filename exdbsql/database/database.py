@@ -87,7 +87,7 @@ class Database:
         engine.exchange.lock_free_rows = self.locks.local.lock_free_rows
         self.broker = NotificationBroker() if replication is None else replication.log.broker
         self.statistics = Statistics()
-        self.watch = Watchdog()
+        self.watch = Watchdog(engine.supervisor)
         self.replication = replication
         self.storage = storage
         self.group_commit = GroupCommit(storage) if isinstance(storage, Storage) else None

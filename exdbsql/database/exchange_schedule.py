@@ -62,7 +62,7 @@ class ExchangeSchedule(NodeSchedule):
         on_conflict: str = "error",
         database_name: str | None = None,
     ) -> None:
-        super().__init__(f"exdbsql-{command}", interval_s)
+        super().__init__(command, interval_s)
         assert database.replication is not None
         self._database, self._node = database, database.replication.node
         self._name, self._command, self._database_name = name, command, database_name

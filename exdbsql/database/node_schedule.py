@@ -36,8 +36,8 @@ class _Timer:
 class NodeSchedule(Schedule):
     """A job with several targets. The runs for one target never overlap."""
 
-    def __init__(self, thread_name: str, interval_s: float) -> None:
-        super().__init__(thread_name, interval_s)
+    def __init__(self, name: str, interval_s: float) -> None:
+        super().__init__(name, interval_s)
         self._timers: dict[Nodes, _Timer] = {}
 
     @abstractmethod
@@ -54,13 +54,7 @@ class NodeSchedule(Schedule):
 
     def run_once(self) -> bool:
         """Run the job for each target in this thread."""
-        return self._run_in_turn(self.targets())
-
-    def retry(self) -> bool:
-        """Like `run_once`, for the targets whose last run failed."""
-        return self._run_in_turn([nodes for nodes in self.targets() if self._timer(nodes).has_failed])
-
-    def _run_in_turn(self, targets: list[Nodes]) -> bool:
+        targets = self.targets()
         for nodes in targets:
             self._run_timed(nodes, self._timer(nodes))
         return not any(self._timer(nodes).has_failed for nodes in targets)
@@ -68,15 +62,12 @@ class NodeSchedule(Schedule):
     def _timer(self, nodes: Nodes) -> _Timer:
         return self._timers.setdefault(nodes, _Timer(monotonic() + min(START_S, self.interval_s)))
 
-    def _run(self) -> None:
-        while not self.stopped.is_set():
-            self._start_due_runs()
-            self.stopped.wait(POLL_S)
-        for timer in self._timers.values():
-            if timer.thread is not None:
-                timer.thread.join()
+    @property
+    def is_running(self) -> bool:
+        """Whether the job or one of its runs has a thread."""
+        return super().is_running or any(timer.is_running for timer in self._timers.values())
 
-    def _start_due_runs(self) -> None:
+    def _step(self) -> float:
         reachable = self.reachable()
         for nodes in self.targets():
             timer, is_reachable = self._timer(nodes), reachable.issuperset(nodes)
@@ -86,10 +77,9 @@ class NodeSchedule(Schedule):
                 timer.due, timer.retry_s = monotonic(), FIRST_RETRY_S
             timer.was_reachable = is_reachable
             if timer.due <= monotonic():
-                name = self.thread.name
-                timer.thread = threading.Thread(target=self._run_timed, args=(nodes, timer), name=name, daemon=True)
-                timer.thread.start()
+                timer.thread = self.task.supervisor.start(self.task.name, self._run_timed, nodes, timer)
                 timer.thread.join(HEAD_START_S)
+        return POLL_S
 
     def _run_timed(self, nodes: Nodes, timer: _Timer) -> None:
         timer.due = monotonic() + self.interval_s

@@ -48,7 +48,7 @@ class Reclaimer:
     def _start_if_due(self) -> None:
         if self._reported_bytes >= WORTH_BYTES and self._running.acquire(blocking=False):
             try:
-                _thread.start_new_thread(self._run, ())  # Thread.start takes locks itself
+                self._engine.supervisor.start_bare("reclaimer", self._run)
             except RuntimeError:  # the interpreter is exiting, or has no thread to spare
                 self._running.release()
 

@@ -17,6 +17,7 @@ from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.common.interface import Where
 from exdbsql.dbapi.connection import Connection
+from exdbsql.schema.base.supervisor import PROCESS
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session
@@ -185,5 +186,5 @@ class AsyncClusterCalls(ABC):
             with contextlib.suppress(RuntimeError):  # the loop has ended meanwhile
                 loop.call_soon_threadsafe(settle, value, error)
 
-        threading.Thread(target=run, name="exdbsql-async-call", daemon=True).start()
+        PROCESS.start("async-call", run)
         return await future

@@ -22,6 +22,7 @@ from exdbsql.scheduling.loop_budget import LoopBudget
 from exdbsql.scheduling.time_slices import Task, TimeSlicer
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords, first_word
+from exdbsql.schema.base.supervisor import Supervisor
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.session.session import Session
 
@@ -40,10 +41,10 @@ _KEPT_UTILITIES: Final = 32
 class Pools:
     """The threads that all connections share: `workers` for statements, and `callers` to wait for other nodes."""
 
-    def __init__(self, workers: int, callers: int) -> None:
-        self.statements = Workers(workers, "exdbsql-statement")
+    def __init__(self, workers: int, callers: int, supervisor: Supervisor) -> None:
+        self.statements = Workers(workers, "statement", supervisor)
         self.time_slices = TimeSlicer(self.statements)
-        self.calls = Workers(callers, "exdbsql-call")
+        self.calls = Workers(callers, "call", supervisor)
         self.loop_budget = LoopBudget(partial(self.run_later, may_wait=True))
 
     def run_later(self, work: Callable[[], None], *, may_wait: bool) -> None:

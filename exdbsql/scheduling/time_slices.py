@@ -101,11 +101,10 @@ class TimeSlicer:
         self._resumed_at = 0.0
         self._crowd = 0
         """The number of statements that competed at the last decision."""
-        self._timer = threading.Thread(target=self._tick, name="exdbsql-time-slices", daemon=True)
 
     def start(self) -> None:
         """Start the timer."""
-        self._timer.start()
+        self._timer = self._pool.supervisor.start("time-slices", self._tick)
 
     def stop(self) -> None:
         """End the timer, and let all statements run."""
@@ -155,12 +154,15 @@ class TimeSlicer:
             began = monotonic()
             sleep(SLICE_S)
             slices += 1
-            self._account(began)
-            self._schedule(is_aging=slices % AGING_PERIOD == 0)
+            self._pool.supervisor.attempt("time-slices", self._end_slice, began, slices)
             if not self._tasks:
                 self._has_tasks.clear()
                 if self._tasks or self._has_ended:
                     self._has_tasks.set()
+
+    def _end_slice(self, began: float, number: int) -> None:
+        self._account(began)
+        self._schedule(is_aging=number % AGING_PERIOD == 0)
 
     def _account(self, since: float) -> None:
         """Charge the past slice to the tasks that computed, and apply rule 5."""

@@ -77,7 +77,7 @@ class SqlService(Scheduler):
         settings: Mapping[str, str] | None = None,
         config_file: str = "",
     ) -> None:
-        super().__init__(database, Pools(workers, max_connections + RESERVED_CONNECTIONS))
+        super().__init__(database, Pools(workers, max_connections + RESERVED_CONNECTIONS, database.engine.supervisor))
         self.address = address
         self.max_connections = max_connections
         self.frame_limit = frame_limit
@@ -88,7 +88,7 @@ class SqlService(Scheduler):
         self.is_stopping = False
         self._stop_lock = new_lock()
         """Only one thread stops the service. Another would wait for work that the ending loop never runs."""
-        self._thread = threading.Thread(target=self._run, name="exdbsql-service", daemon=True)
+        self._thread: threading.Thread | None = None
         self._server: asyncio.Server | None = None
 
     def start(self) -> None:
@@ -98,7 +98,7 @@ class SqlService(Scheduler):
             OperationalError: the address cannot be listened at (58030), because the port is in use for example.
         """
         close_in_children(self)
-        self._thread.start()
+        self._thread = self.database.engine.supervisor.start("service", self._run)
         try:  # the calling thread may be running another event loop
             self._server = asyncio.run_coroutine_threadsafe(self._listen(), self.loop).result()
         except BaseException:
@@ -132,6 +132,10 @@ class SqlService(Scheduler):
             self.database.replication.sql_addresses.own = str(self.address)
         return server
 
+    @property
+    def _is_serving(self) -> bool:
+        return self._thread is not None and self._thread.is_alive()
+
     def _run(self) -> None:
         asyncio.set_event_loop(self.loop)
         self.loop.run_forever()
@@ -146,18 +150,19 @@ class SqlService(Scheduler):
         """
         atexit.unregister(self._stop_at_exit)
         with self._stop_lock:
-            if self._thread.is_alive():
+            if self._is_serving:
                 asyncio.run_coroutine_threadsafe(self._close(CLOSING_TIMEOUT_S), self.loop).result()
                 self._end_threads(stop_listener)
 
     def _stop_at_exit(self) -> None:
         """Apply rule 5, unless `multiprocessing` will still wait for children, which may be clients."""
-        if self._thread.is_alive() and all(child.daemon for child in multiprocessing.active_children()):
+        if self._is_serving and all(child.daemon for child in multiprocessing.active_children()):
             with contextlib.suppress(TimeoutError):  # a blocked loop must not prevent the exit
                 asyncio.run_coroutine_threadsafe(self._close(EXIT_TIMEOUT_S), self.loop).result(CLOSING_TIMEOUT_S)
                 self._end_threads()
 
     def _end_threads(self, stop_listener: Callable[[], object] | None = None) -> None:
+        assert self._thread is not None
         self.pools.time_slices.stop()
         self.pools.statements.end(wait=True, timeout_s=LAST_STATEMENTS_S)
         self.pools.calls.end(wait=False)

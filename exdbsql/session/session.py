@@ -6,11 +6,9 @@ raise 25P02 until ROLLBACK or ROLLBACK TO SAVEPOINT.
 
 import itertools
 import os
-from _thread import start_new_thread
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime
 from math import inf
-from threading import Thread
 from time import monotonic, perf_counter, sleep
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
@@ -332,7 +330,7 @@ class Session:
 
     def end_later(self, timeout_s: float) -> None:
         """Refuse statements at once, and call `end` in another thread. The caller may hold the commit lock."""
-        Thread(target=self.end, args=(timeout_s,), name="exdbsql end session", daemon=True).start()
+        self.engine.supervisor.start("end-session", self.end, timeout_s)
         self.begin_shutdown()
 
     def after_fork(self) -> None:
@@ -349,7 +347,7 @@ class Session:
         may_have_sent = self.block.early is not None and self.block.transaction is not None
         is_locked = self.engine.commit_lock.locked() or self.engine.recent.lock.locked()
         if may_have_sent or is_locked or self.block.locks.may_block_close:
-            start_new_thread(self.close, ())  # Thread.start takes locks itself
+            self.engine.supervisor.start_bare("end-session", self.close)
         else:
             self.close()
 

@@ -11,7 +11,6 @@ import gc
 import json
 import os
 import sys
-import threading
 import time
 from typing import Final
 from urllib.parse import quote
@@ -21,6 +20,7 @@ from exdbsql.common.machine_memory import budget_bytes
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.base.allocator import release_free_memory
+from exdbsql.schema.base.supervisor import PROCESS
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.server.service import SqlService
@@ -60,7 +60,7 @@ class TemporaryDatabase:
 
 def main() -> None:
     """Answer requests until the input closes."""
-    threading.Thread(target=_exit_with_parent, args=(os.getppid(),), daemon=True).start()
+    PROCESS.start("parent", _exit_with_parent, os.getppid())
     gc.freeze()
     memory_bytes = budget_bytes(_MEMORY)
     databases: dict[str, TemporaryDatabase] = {}
@@ -71,7 +71,7 @@ def main() -> None:
             print(databases[name].url, flush=True)
         elif name in databases:  # a database of an earlier process is gone already
             # Dropping waits for leaked clients and running statements, which must not delay the next test.
-            threading.Thread(target=databases.pop(name).drop, daemon=True).start()
+            PROCESS.start("drop", databases.pop(name).drop)
     os._exit(0)
 
 

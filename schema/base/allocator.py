@@ -8,6 +8,8 @@ from functools import cache
 from time import monotonic, sleep
 from typing import Final
 
+from exdbsql.schema.base.supervisor import PROCESS
+
 _QUIET_S: Final = 0.5
 
 _waiting: Final = _thread.allocate_lock()
@@ -30,7 +32,7 @@ def release_when_quiet() -> None:
     _due_at[0] = monotonic() + _QUIET_S
     if _waiting.acquire(blocking=False):
         try:
-            _thread.start_new_thread(_release_later, ())
+            PROCESS.start_bare("allocator", _release_later)
         except RuntimeError:  # the interpreter is exiting, or has no thread to spare
             _waiting.release()
 

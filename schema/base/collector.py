@@ -6,11 +6,12 @@ pass over it. A frozen cycle can become garbage, so one collection visits everyt
 """
 
 import gc
-import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from time import monotonic, thread_time
 from typing import Final
+
+from exdbsql.schema.base.supervisor import Task
 
 SLOW_S: Final = 0.03
 FREEZES_PER_THAW: Final = 4
@@ -25,14 +26,15 @@ class Collector:
     """Runs full collections."""
 
     def __init__(self) -> None:
+        self._threshold = gc.get_threshold()[2]
         self._collect_at = self._thaw_at = 0.0
         self._freezes = 0
 
-    def run(self, threshold: int, stopped: threading.Event) -> None:
-        """Collect after `threshold` collections of the middle generation, as Python would."""
-        while not stopped.wait(POLL_S):
-            if gc.get_count()[2] > threshold and monotonic() >= self._collect_at:
-                self.collect()
+    def poll(self) -> float:
+        """Collect after as many collections of the middle generation as Python would. Return the next pause."""
+        if gc.get_count()[2] > self._threshold and monotonic() >= self._collect_at:
+            self.collect()
+        return POLL_S
 
     def collect(self) -> None:
         """Collect what is not frozen, or everything if that is due."""
@@ -66,8 +68,9 @@ _running: Final[list[Collector]] = []
 def short_collections() -> Iterator[None]:
     """Manage the garbage collector of a server process during the block."""
     young, middle, oldest = gc.get_threshold()
-    collector, stopped = Collector(), threading.Event()
-    threading.Thread(target=collector.run, args=(oldest, stopped), name="exdbsql collector", daemon=True).start()
+    collector = Collector()
+    task = Task("collector", collector.poll)
+    task.start(POLL_S)
     gc.freeze()
     gc.set_threshold(young, middle, _NEVER)
     _running.append(collector)
@@ -75,7 +78,7 @@ def short_collections() -> Iterator[None]:
         yield
     finally:
         _running.remove(collector)
-        stopped.set()
+        task.stop(0)
         gc.set_threshold(young, middle, oldest)
         gc.unfreeze()
 

@@ -4,7 +4,6 @@ import logging
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from threading import Event, Thread
 from typing import Final
 
 from exdbsql.cluster.host.node import ClusterNode
@@ -15,6 +14,7 @@ from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
 from exdbsql.replication.ranges.own_ranges import OwnRanges
 from exdbsql.replication.ranges.range_file import RangeFile
 from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.supervisor import Task
 from exdbsql.schema.errors import Error
 
 log = logging.getLogger("exdbsql.cluster")
@@ -42,8 +42,8 @@ class RangeKeeper:
         self._engine, self._node, self._require_quorum, self._ask = engine, node, require_quorum, ask
         disk = None if folder is None else RangeFile(folder)
         self._own = OwnRanges(engine, disk, lambda: node.status().cluster, self.wake, is_site=node.params.hub_only)
-        self._asking, self._starting, self._is_due = new_lock(), new_lock(), Event()
-        self._has_thread = self._is_closed = False
+        self._asking, self._renewal = new_lock(), Task("ranges", self._renew, engine.supervisor)
+        self._is_closed = False
         self._synchronised_as: tuple[int, int] | None = None
 
     def next(self, sequence_id: int) -> int | None:
@@ -89,36 +89,26 @@ class RangeKeeper:
             self.wake()
 
     def wake(self) -> None:
-        """Have the thread check the ranges. It starts when a sequence first needs one."""
-        with self._starting:
-            if not self._has_thread and self._synchronised_as is not None and self._own.ranged:
-                Thread(target=self._run, name="exdbsql-ranges", daemon=True).start()
-                self._has_thread = True
-        self._is_due.set()
+        """Have the thread check the ranges."""
+        if self._synchronised_as is not None and self._own.ranged and not self._is_closed:
+            self._renewal.wake()
 
-    def _run(self) -> None:
-        while True:
-            self._is_due.clear()
-            if self._is_closed:
-                return
-            self._is_due.wait(None if self._renew() else _RETRY_S)
-
-    def _renew(self) -> bool:
-        """Send all requests that are due. Return whether that has succeeded."""
+    def _renew(self) -> float | None:
+        """Send all requests that are due. Return the pause before the next attempt if that has failed."""
         node, status = self._node, self._node.status()
         try:
             self._own.save()
             if not (status.ready and (status.cluster, status.incarnation) == self._synchronised_as):
-                return False
+                return _RETRY_S
             if node.feature_level < SEQUENCE_RANGES:  # A restart alone must not make an upgrade permanent.
-                return False
+                return _RETRY_S
             node.require_quorum()
             while self._send_requests():
                 pass
         except Error as error:
             log.debug("cannot renew the sequence ranges yet: %s", error)
-            return False
-        return True
+            return _RETRY_S
+        return None
 
     def after_fork(self) -> None:
         """Leave the file to the parent process."""
@@ -128,6 +118,6 @@ class RangeKeeper:
         """End the thread, and save the exact positions. If the disk refuses, the next start skips a batch."""
         if not self._is_closed:
             self._is_closed = True
-            self._is_due.set()
+            self._renewal.stop(0)
             with suppress(Error):
                 self._own.close()

@@ -29,6 +29,7 @@ from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.preemption import unpatched
 from exdbsql.schema.base.size_limits import MEMORY_CHECKS
+from exdbsql.schema.base.supervisor import PROCESS, Supervisor
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 from exdbsql.session.limits.memory_budget import SMALL_BYTES, MemoryBudget
 from exdbsql.session.limits.process_memory import IS_MEASURABLE, page_faults, resident_bytes
@@ -108,7 +109,8 @@ class Watchdog:
         is_running: whether the thread exists.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, supervisor: Supervisor = PROCESS) -> None:
+        self._supervisor = supervisor
         self.budget: MemoryBudget | None = None
         self._limits: dict[Cancellation, Limits] = {}
         self._seen: dict[Cancellation, _Seen] = {}
@@ -133,7 +135,7 @@ class Watchdog:
         with self._lock:
             self._limits[running] = limits
             if not self.is_running:
-                unpatched("_thread", "start_new_thread")(self._run, ())
+                self._supervisor.start_bare("watchdog", self._run, is_native=True)
                 self.is_running = True
                 MEMORY_CHECKS.append(self._check_allocation)
         if self._changes.empty():
@@ -169,7 +171,7 @@ class Watchdog:
             if len(limited) != counted:  # most of a server's sessions are idle, and must cost little
                 idle_pause_s, counted = min(limits.pause_s(False) for limits in limited.values()), len(limited)
             watched = [(running, limited[running]) for running in limited if running.thread > 0]
-            self._look(watched)
+            self._supervisor.attempt("watchdog", self._look, watched)
             with suppress(Empty):
                 self._changes.get(timeout=min([idle_pause_s, *(limits.pause_s(True) for _, limits in watched)]))
                 counted = 0

@@ -4,6 +4,7 @@ import gc
 from functools import partial
 from itertools import count
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -270,7 +271,9 @@ def test_sorting_in_steps(size):
 def test_another_thread_frees_the_rows_of_a_large_table(monkeypatch):
     monkeypatch.setattr(disposal, "LARGE", 2)
     started, freed = [], []
-    monkeypatch.setattr(disposal._thread, "start_new_thread", lambda *call: started.append(call))
+    monkeypatch.setattr(
+        disposal, "PROCESS", SimpleNamespace(start_bare=lambda _, work, *given: started.append((work, given)))
+    )
 
     class Value:
         def __del__(self):
@@ -290,7 +293,7 @@ def test_another_thread_frees_the_rows_of_a_large_table(monkeypatch):
 def test_rows_that_a_table_has_adopted_are_freed_only_with_that_table(monkeypatch):
     monkeypatch.setattr(disposal, "LARGE", 2)
     started = []
-    monkeypatch.setattr(disposal._thread, "start_new_thread", lambda _, arguments: started.extend(*arguments))
+    monkeypatch.setattr(disposal, "PROCESS", SimpleNamespace(start_bare=lambda *call: started.extend(call[-1])))
     table = Dictionary().with_all(parse_ddl("CREATE TABLE t (v int)")).tables["t"]
     source, store = TableStore(table, 0), TableStore(table, 0)
     source.load({key: (key,) for key in range(3)})

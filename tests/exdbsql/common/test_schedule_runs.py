@@ -6,24 +6,17 @@ from exdbsql.common import schedule
 
 
 class Job(schedule.Schedule):
-    """Each run takes the next (seconds, outcome). The job is also its own clock and stop event."""
+    """Each run takes the next (seconds, outcome). The job is also its own clock."""
 
     def __init__(self, interval_s, script):
         super().__init__("job", interval_s)
-        self.stopped, self.now, self.script, self.calls = self, 0, script, []
+        self.now, self.script, self.calls = 0, script, []
 
-    def wait(self, seconds):
-        self.now += max(seconds, 0)
-        return not self.script
-
-    def run_once(self, kind="run"):
-        self.calls.append((kind, self.now))
+    def run_once(self):
+        self.calls.append(("retry" if self._is_retry else "run", self.now))
         seconds, outcome = self.script.pop(0)
         self.now += seconds
         return outcome
-
-    def retry(self):
-        return self.run_once("retry")
 
 
 @pytest.mark.parametrize(
@@ -41,5 +34,7 @@ class Job(schedule.Schedule):
 def test_runs_keep_their_interval_and_never_overlap(monkeypatch, interval_s, script, calls):
     job = Job(interval_s, list(script))
     monkeypatch.setattr(schedule, "monotonic", lambda: job.now)
-    job.thread.run()
+    while job.script:
+        pause_s = job._step()
+        job.now += max(pause_s, 0)
     assert job.calls == calls

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import partial
 from queue import Empty, SimpleQueue
 
+import advisory_failures
 import pytest
 
 from exdbsql.common.cancellation import StatementCancelled
@@ -141,7 +142,7 @@ def test_a_bug_is_logged_and_ends_no_thread(caplog: pytest.LogCaptureFixture) ->
         workers.submit(done.set)
         assert done.wait(PATIENT_S)
     workers.end(wait=True)
-    assert "surprise" in caplog.text
+    assert "surprise" in advisory_failures.take()
 
 
 def test_what_was_not_begun_can_be_forgotten() -> None:
@@ -175,5 +176,5 @@ def test_blocked_tasks_do_not_starve_the_task_that_releases_them(monkeypatch):
     for task in (wait, wait, wait, released.set):
         workers.submit(task)
     eventually(lambda: outcomes == [True] * 3)
-    eventually(lambda: sum(thread.name.startswith("blocked_") for thread in threading.enumerate()) == 1)
+    eventually(lambda: sum(thread.name == "exdbsql-blocked" for thread in threading.enumerate()) == 1)
     workers.end(wait=True)

@@ -43,7 +43,7 @@ def test_a_conflict_stops_only_its_node_and_is_logged_once(made, caplog, monkeyp
     first.execute("INSERT INTO x VALUES ('k\nl', 0), ('m', 0)")
     made.connect(1).execute("INSERT INTO x VALUES ('k\nl', 1)")
     scheduled = schedule(made, "scatter")
-    assert [scheduled.run_once(), scheduled.run_once(), scheduled.retry()] == [False] * 3
+    assert [scheduled.run_once(), scheduled.run_once(), scheduled.run_with((1,))] == [False] * 3
     assert (rows(made, 1), rows(made, 2)) == ([("k\nl", 1)], [("k\nl", 0), ("m", 0)])
     assert [(s.successes, s.failures, s.conflicts, s.rows) for s in statuses(made).values()] == [
         (0, 3, 3, 0),

@@ -265,7 +265,7 @@ def test_early_data_exceeds_the_limit_below_feature_level_3(tmp_path, monkeypatc
 @pytest.mark.rocksdb
 def test_a_short_entry_that_finishes_a_move_keeps_the_heartbeats(tmp_path, monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(budget=100_000))
-    monkeypatch.setattr(Placement, "_move_all", lambda _: None)  # The thread makes no progress.
+    monkeypatch.setattr(Placement, "_move_next", lambda _: DEADLINE_S)  # The thread makes no progress.
     with nodes(tmp_path, ranks=(1,), is_disk=True) as made:
         con, engine, pulsed = made.connect(0), made.databases[0].engine, threading.Event()
         move_now, made.node(0)._machine.strand.pulse = engine.placement.move_now, pulsed.set

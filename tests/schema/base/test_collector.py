@@ -17,7 +17,7 @@ def frozen_garbage():
     return weakref.ref(cycle)
 
 before = gc.get_threshold()
-collector.SLOW_S, collector.PAUSE_PER_WORK, collector.POLL_S = 0, 0, None
+collector.SLOW_S, collector.PAUSE_PER_WORK, collector.POLL_S = 0, 0, 3600
 with collector.short_collections():
     (running,) = collector._running
     dead = frozen_garbage()
