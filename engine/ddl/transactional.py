@@ -12,12 +12,23 @@ from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.rebuilds import compiles_current_values
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.model.ddl_statements import CreateIndex, DdlStatement, DropTable
+from exdbsql.schema.base.startup import in_startup_schema
+from exdbsql.schema.model.ddl_statements import (
+    CreateIndex,
+    CreateMaterializedView,
+    CreateTable,
+    DdlStatement,
+    DropTable,
+)
+from exdbsql.schema.model.partition_members import key_columns
+from exdbsql.schema.model.table import Column
 
 
 def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
     """Apply a statement to the private catalog of a transaction, or to its temporary tables."""
     temporary, below = transaction.temporary, transaction.below
+    if isinstance(statement, CreateTable) and stores_padding(database):
+        statement = _keeping_padding(statement)
     if (own := for_temporary(statement, below)) is not None:
         transaction.temporary = execute_temporary(transaction, temporary, _ignoring_padding(own))
         return
@@ -77,6 +88,27 @@ def drop_temporary(transaction: Transaction) -> None:
         statement = DropTable(tuple(transaction.temporary.tables), cascade=True)
         transaction.temporary = execute_temporary(transaction, transaction.temporary, statement)
     transaction.temporary = without_objects(transaction.temporary)
+
+
+def stores_padding(database: EngineState) -> bool:
+    """Whether a new column may have `Column.keeps_padding`. A start-up schema must always give the same tables."""
+    return database.has_level_4() and compiles_current_values() and not in_startup_schema()
+
+
+def _keeping_padding(statement: CreateTable) -> CreateTable:
+    """Stop the trimming of bpchar where a key is unlikely, because some kinds of keys do not support a `key_rule`."""
+    table, is_view = statement.table, isinstance(statement, CreateMaterializedView)
+    if statement.exclusions:
+        return statement
+    keyed = {name for keys in (table.unique_keys, table.foreign_keys) for key in keys for name in key.columns}
+    keyed.update(key_columns(table))
+
+    def padded(column: Column) -> Column:
+        kind = column.type.element or (column.type if is_view else None)
+        applies = kind and kind.trimmed and column.domain is None and column.name not in keyed
+        return replace(column, type=column.type.unconstrained) if applies else column
+
+    return replace(statement, table=replace(table, columns=tuple(map(padded, table.columns))))
 
 
 def _ignoring_padding(statement: DdlStatement) -> DdlStatement:

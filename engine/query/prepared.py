@@ -42,13 +42,12 @@ _INVALID: Final = (ProgrammingError, NotSupportedError, DataError)
 
 @immutable
 class ResultColumn:
-    """A column of a result. See `padded_lengths` for `padded_type`."""
+    """A column of a result."""
 
     name: str
     type: SqlType
     origin: Origin | None = None
     collation: str | None = None
-    padded_type: SqlType | None = None
 
 
 def record_shape(columns: Sequence[ResultColumn]) -> Shape:

@@ -15,8 +15,15 @@ from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.parts import changed_entries, parts_of, with_entries
 from exdbsql.schema.model.schema_objects import Collation
 from exdbsql.schema.model.stored_texts import texts_of, with_texts
-from exdbsql.schema.model.table import ORDERED_METHODS, IndexColumn, IndexDef, Table, TableKind
-from exdbsql.schema.types.collations import ICU_SUFFIX, is_collation, is_icu, is_libc_locale, missing_collation
+from exdbsql.schema.model.table import ORDERED_METHODS, PADDING_RULE, Column, IndexColumn, IndexDef, Table, TableKind
+from exdbsql.schema.types.collations import (
+    ICU_SUFFIX,
+    is_collation,
+    is_icu,
+    is_libc_locale,
+    is_nondeterministic,
+    missing_collation,
+)
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -72,18 +79,17 @@ def without_users(dictionary: "Dictionary", name: str, *, cascade: bool) -> "Dic
 
 
 def with_key_rules(before: "Dictionary", made: "Dictionary") -> "Dictionary":
-    """`made`, in which each changed column and index knows its nondeterministic collation. All collations must exist."""
+    """`made`, in which each changed column and index knows its `key_rule`. All collations must exist."""
     tables = set()
     for part, key, _, new in changed_entries(parts_of(before), parts_of(made)):
         for name in () if new is None else declared_collations(part, new):
             if name not in made.collations:
                 raise missing_collation(name)
-        if (
-            new is not None
-            and part in ("tables", "indexes")
-            and (made.collations or getattr(new, "partition_key", None))
-        ):
-            tables.add(key if part == "tables" else new.table)
+        if new is not None and part in ("tables", "indexes"):
+            table = made.tables[key if part == "tables" else new.table]
+            has_rules = made.collations or any(one.key_rule or one.keeps_padding for one in table.columns)
+            if has_rules or getattr(new, "partition_key", None):
+                tables.add(table.name)
     for name in sorted(tables):
         table = _keyed_table(made, made.tables[name])
         if table != made.tables[name]:
@@ -96,14 +102,16 @@ def with_key_rules(before: "Dictionary", made: "Dictionary") -> "Dictionary":
     return made
 
 
-def _key_rule(dictionary: "Dictionary", collation: str | None) -> str | None:
+def _key_rule(dictionary: "Dictionary", collation: str | None, column: Column | None) -> str | None:
     found = dictionary.collations.get(collation or "")
-    return None if found is None or found.is_deterministic else found.rule
+    if found is not None and not found.is_deterministic:
+        return found.rule
+    return PADDING_RULE if column and column.keeps_padding else None
 
 
 def _keyed_table(dictionary: "Dictionary", table: Table) -> Table:
     """Rows are stored under their exact primary key. One with a `key_rule` therefore moves to `Table.uniques`."""
-    columns = tuple(replace(one, key_rule=_key_rule(dictionary, one.collation)) for one in table.columns)
+    columns = tuple(replace(one, key_rule=_key_rule(dictionary, one.collation, one)) for one in table.columns)
     table, key = replace(table, columns=columns), table.declared_primary_key
     if key is None or key.deferrable or table.has_key_rule(key.columns) == (table.primary_key is None):
         return table
@@ -118,14 +126,17 @@ def _keyed_table(dictionary: "Dictionary", table: Table) -> Table:
 
 def _keyed_index(dictionary: "Dictionary", table: Table, index: IndexDef) -> IndexDef:
     def keyed(part: IndexColumn) -> IndexColumn:
-        inherits = table.has_key_rule(referenced_columns(part.expression) if part.expression else [part.name])
+        names = referenced_columns(part.expression) if part.expression else [part.name]
+        inherits = any(is_nondeterministic(one.key_rule) for one in table.columns if one.name in names)
         if part.inert_collation and inherits:
             part = replace(part, collation=part.inert_collation, inert_collation=None)
         column = None if part.expression else table.column(part.name)
         if column and part.collation and not (column.type.element or column.type).is_text:
             message = f"collations are not supported by type {column.type}"
             raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
-        rule = _key_rule(dictionary, part.collation or (column.collation if column else None))
+        rule = _key_rule(dictionary, part.collation or (column.collation if column else None), column)
+        if rule == PADDING_RULE and not index.exclusion:
+            return replace(part, key_rule=rule if index.method in ORDERED_METHODS else None)
         if (rule or (inherits and not part.collation)) and (index.exclusion or index.method not in ORDERED_METHODS):
             raise _refused("an exclusion constraint" if index.exclusion else f"a {index.method} index")
         if rule and (part.operator_class or "").endswith("pattern_ops"):
@@ -149,4 +160,5 @@ def _check_table(dictionary: "Dictionary", table: Table) -> None:
 
 
 def _refused(what: str) -> NotSupportedError:
-    return NotSupportedError(f"nondeterministic collations are not supported for {what}")
+    hint = "The same holds for a bpchar[] column that keeps its padding. ALTER COLUMN ... TYPE removes it."
+    return NotSupportedError(f"nondeterministic collations are not supported for {what}", hint=hint)

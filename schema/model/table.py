@@ -15,7 +15,7 @@ from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.partitions import PartitionKey, PartitionOf
 from exdbsql.schema.types.domain_types import Domain
-from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.sql_types import BPCHAR, SqlType
 
 StorageOption = Literal["auto", "memory", "disk"]
 
@@ -57,7 +57,8 @@ class Column:
         identity: for an identity column, how its sequence is used; the sequence says that the column owns it.
         domain: the declared domain, whose base type is `type`.
         collation: None for the default collation.
-        key_rule: the rule of `collation` if that is nondeterministic. The dictionary sets it.
+        key_rule: the rule of `collation` if that is nondeterministic, or else `PADDING_RULE` if the column
+            `keeps_padding`. The dictionary sets it.
     """
 
     name: str
@@ -69,6 +70,11 @@ class Column:
     domain: Domain | None = None
     collation: str | None = None
     key_rule: str | None = field(default=None, kw_only=True)
+
+    @property
+    def keeps_padding(self) -> bool:
+        """Whether it stores bpchar values of any length with their trailing spaces."""
+        return (self.type.element or self.type) == BPCHAR
 
 
 @lazy_dataclass(frozen=True)
@@ -177,6 +183,9 @@ class IndexColumn:
             return f"({self.expression}) COLLATE {quote_name(self.collation)}"
         return self.expression or ""
 
+
+PADDING_RULE: Final = "padding"
+"""The `key_rule` that removes trailing spaces."""
 
 PATTERN_CLASSES: Final = ("text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops")
 """The operator classes with which PostgreSQL orders an index by code point."""
@@ -335,7 +344,7 @@ class Table:
         return any(column.name == name for column in self.columns)
 
     def has_key_rule(self, names: Container[str]) -> bool:
-        """Whether one of these columns has a nondeterministic collation."""
+        """Whether one of these columns has a `key_rule`."""
         return any(column.key_rule and column.name in names for column in self.columns)
 
     def key_parts(self, key: UniqueKey) -> tuple[IndexColumn, ...]:

@@ -13,6 +13,7 @@ from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.model.conflict_policy import NO_POLICY, parse_policy
 from exdbsql.schema.model.partitions import partition_key_from_wire, partition_of_from_wire, partitioning_to_wire
 from exdbsql.schema.model.table import (
+    PADDING_RULE,
     Check,
     Column,
     Exclusion,
@@ -28,7 +29,13 @@ from exdbsql.schema.model.table import (
     View,
 )
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
-from exdbsql.schema.types.nested_types import is_plain_domain, structure_from_wire, structure_to_wire
+from exdbsql.schema.types.nested_types import (
+    PADDED,
+    column_type_to_wire,
+    is_plain_domain,
+    structure_from_wire,
+    structure_to_wire,
+)
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.sql_types import CHAR, TEXT, SqlType, array_of, enum_type
 from exdbsql.schema.types.type_names import parse_declared_type, parse_type, stored_type_sql, unreserved_folder
@@ -314,16 +321,18 @@ def _key_from_wire(packed: Any) -> UniqueKey:
 def column_to_wire(column: Column) -> list[Any]:
     """name, type, NOT NULL, default, generation expression, identity; the collation if there is one."""
     identity = column.identity.value if column.identity else None
-    declared = (structure_to_wire if _has_structure(column.type) else stored_type_sql)(column.domain or column.type)
+    to_wire = column_type_to_wire if _has_structure(column.type) or column.keeps_padding else stored_type_sql
+    declared = to_wire(column.domain or column.type)
     if column.domain is None and (column.type.element or column.type).is_oid_alias:
         declared = f"pg_catalog.{declared}"  # A user-defined type may have the name.
     packed = [column.name, declared, column.not_null, column.default, column.generated]
-    return [*packed, identity, *filter(None, [column.collation, column.key_rule])]
+    return [*packed, identity, *filter(None, [column.collation, column.collation and column.key_rule])]
 
 
 def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
     name, type_text, not_null, default, generated, identity, *collation = packed
-    if isinstance(type_text, str):
+    keeps_padding = isinstance(type_text, str) and type_text.endswith(PADDED)
+    if isinstance(type_text, str) and not keeps_padding:
         base, domain = base_and_domain(parse_declared_type(type_text, types) if types else _built_in(type_text))
     else:
         base, domain = base_and_domain(structure_from_wire(type_text))
@@ -332,7 +341,7 @@ def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
         type=base,
         domain=domain,
         collation=_text(collation[0]) if collation else None,
-        key_rule=_text(collation[1]) if collation[1:] else None,
+        key_rule=_text(collation[1]) if collation[1:] else PADDING_RULE if keeps_padding else None,
         not_null=bool(not_null),
         default=_or_none(default),
         generated=_or_none(generated),

@@ -4,15 +4,18 @@ A type holds its parts by value, so it can be encoded and decoded without a dict
 """
 
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.range_types import RangeType
-from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
+from exdbsql.schema.types.sql_types import BPCHAR, SqlType, array_of, enum_type
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
 from exdbsql.schema.types.type_names import parse_type, stored_type_sql
+
+PADDED: Final = " /* padded */"
+"""Marks a bpchar column that keeps its padding. It is a comment, so that released clients can read the type."""
 
 
 def is_user_defined(t: SqlType) -> bool:
@@ -103,17 +106,23 @@ def structure_to_wire(t: SqlType) -> Any:
         rules = t.not_null, t.default, list(map(list, t.checks))
         return ["domain", t.name, structure_to_wire(t.declared_base), *rules, *filter(None, [t.collation])]
     if isinstance(t, Composite):
-        return [t.source, t.name, [[one.name, structure_to_wire(one.declared), one.collation] for one in t.members]]
+        member = column_type_to_wire if t.source == "table" else structure_to_wire
+        return [t.source, t.name, [[one.name, member(one.declared), one.collation] for one in t.members]]
     if isinstance(t, RangeType):
         return ["range", t.name, t.options]
     return ["enum", t.name, list(t.labels or ())]
+
+
+def column_type_to_wire(t: SqlType) -> Any:
+    """Like `structure_to_wire`, for the column of a table. There, a plain ``bpchar`` removes trailing spaces."""
+    return f"{t}{PADDED}" if (t.element or t) == BPCHAR else structure_to_wire(t)
 
 
 def structure_from_wire(packed: Any) -> SqlType:
     """The inverse of `structure_to_wire`. Malformed data raises TypeError, ValueError or a database error."""
     match packed:
         case str():
-            return parse_type(packed)
+            return parse_type(packed).unconstrained if packed.endswith(PADDED) else parse_type(packed)
         case ["array", element]:
             return array_of(structure_from_wire(element))
         case ["domain", str(name), base, bool(not_null), str() | None as default, checks, *collation]:

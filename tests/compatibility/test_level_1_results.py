@@ -37,6 +37,9 @@ MIXED_STRINGS = [
         f"VALUES ({a}), ({b})",
         f"SELECT {a} UNION ALL SELECT {b}",
     )
+] + [
+    "SELECT array_remove('{a,b}'::char(2)[], 'a'), array_replace('{a,b}'::char(2)[], 'a', 'c ')",
+    "SELECT ARRAY['long']::varchar(3)[]",
 ]
 UNDER_LEVEL_1 = """
 from exdbsql.engine.compat.rules import LEVEL_1_RULES

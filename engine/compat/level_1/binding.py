@@ -15,13 +15,14 @@ from exdbsql.engine.query.binder.queries.with_clause import CommonTables
 from exdbsql.engine.query.binder.scalars import casts, rows, structures, whole_rows
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder, Methods, binding_methods
 from exdbsql.engine.query.binder.system import catalog_functions, object_identifiers, system_columns, system_relations
-from exdbsql.engine.query.functions import output_forms, relative_dates, signatures
+from exdbsql.engine.query.functions import conversions, output_forms, relative_dates, signatures
 from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, IsDistinct
 from exdbsql.engine.query.ir.plan import Plan, SortKey, rewrite, used_rels
 from exdbsql.engine.query.semantics import alternatives, column_names, operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.other_dialects import standard_call
+from exdbsql.engine.query.semantics.padding_keys import REPLACE_ELEMENTS
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error
 from exdbsql.schema.syntax import nodes as syntax
@@ -222,7 +223,11 @@ def _call_of(current: AnyFunction, context: StatementContext, node: syntax.Node,
     function = found.function
     if function.name not in context.functions and allow_list.signature(function) not in allow_list.signatures():
         LEVEL_1.refuse(f"the function {allow_list.signature(function)}")
-    return current(context, node, found, args)
+    if function.name not in REPLACE_ELEMENTS or not conversions.is_padded(found.result):
+        return current(context, node, found, args)
+    mixes_padding, call = context.mixes_padding, current(context, node, found, args)
+    context.mixes_padding = mixes_padding
+    return replace(call, args=tuple(map(conversions.without_padding, call.args)))
 
 
 @LEVEL_1.replaces(signatures.preferred_overload)

@@ -29,12 +29,11 @@ from exdbsql.engine.query.semantics.collation_derivation import (
 )
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.nondeterministic import EqualityKeys, KeyFunction, key_call, keyed_plan
-from exdbsql.engine.query.semantics.padded_lengths import padded_types
-from exdbsql.engine.query.semantics.padding_keys import has_mixed_padding, with_padding_keys
+from exdbsql.engine.query.semantics.padding_keys import has_mixed_padding, unpadded_key, with_padding_keys
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexColumn, Table
+from exdbsql.schema.model.table import PADDING_RULE, IndexColumn, Table
 from exdbsql.schema.types.collations import is_nondeterministic
 from exdbsql.schema.types.sql_types import TEXT
 
@@ -55,15 +54,12 @@ def collate_statement(
     `ctes` are the CTEs that it does not contain, and `rows` the tables of the relations that it does not scan.
     """
     nodes, collations = _analyzed(context.dictionary, body, ctes, rows)
-    context.result_collations, context.padded_types = {}, {}
-    is_mixed = has_mixed_padding(nodes)
-    if is_mixed and isinstance(body, p.Plan):
-        context.padded_types = padded_types(body, nodes)
+    context.result_collations = {}
     if collations is not None:
         if isinstance(body, (p.Plan, Change)):
             context.result_collations = collations.of_result(_result(body))
         body = _Rewriter(collations, context).apply(body)
-    if is_mixed:
+    if has_mixed_padding(nodes):
         body = with_padding_keys(context, body, nodes)
     return body
 
@@ -108,9 +104,9 @@ def collate_definition(
 
 
 def column_key(table: Table, part: IndexColumn, rel: int) -> Expr:
-    """The key of an index for a column with a nondeterministic collation."""
+    """The key of an index for a column with a `key_rule`."""
     column = Column(table.column(part.name).type, True, rel, table.column_index(part.name), part.name)
-    return key_call(icu.collation_key, column, part.key_rule)
+    return unpadded_key(column) if part.key_rule == PADDING_RULE else key_call(icu.collation_key, column, part.key_rule)
 
 
 def _is_clause(node: Any) -> bool:

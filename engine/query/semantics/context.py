@@ -83,7 +83,6 @@ class StatementContext:
         found_lists, used_lists: the lists that the binder has met, and those that it could extend.
         session_names: in the query of a view, the names of the session. The system catalogs show its database.
         variables: set for a statement of a routine, which has no lifted literals and no other parameters.
-        padded_types: for each bpchar output column whose values have one length, the type with that length.
         result_collations: for each output column of the query, its user-defined collation.
         called: the routine of the dictionary that each call means.
         node_types: if set, it receives the type of each expression.
@@ -121,7 +120,6 @@ class StatementContext:
     made: dict[str, Any] = field(default_factory=dict)
     session_names: Names | None = None
     variables: VariableUses | None = None
-    padded_types: dict[int, SqlType] = field(default_factory=dict)
     result_collations: dict[int, str] = field(default_factory=dict)
     called: dict[syntax.Node, Routine] = field(default_factory=dict)
     node_types: dict[syntax.Node, SqlType | None] | None = None

@@ -28,6 +28,7 @@ from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.engine.query.semantics import interval_operations
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, OPERAND, STRICT, StatementContext
 from exdbsql.engine.query.semantics.labels import is_label
+from exdbsql.engine.query.semantics.padding_keys import REPLACE_ELEMENTS
 from exdbsql.engine.query.semantics.partition_rows import as_common_rows, as_parent_row
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base import decimal_context
@@ -54,9 +55,7 @@ from exdbsql.schema.types.sql_types import (
 
 COMPARISONS: Final = {"=": "==", "<>": "!=", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 """The comparison operators of SQL, and their names in `Compare`."""
-_COMPARE_ELEMENTS: Final = frozenset(
-    {"@>", "<@", "&&", "array_position", "array_positions", "array_remove", "array_replace"}
-)
+_COMPARE_ELEMENTS: Final = frozenset({"@>", "<@", "&&", "array_position", "array_positions"})
 _PRINT_ARGUMENTS: Final = frozenset({"format", "quote_literal", "quote_nullable", "array_to_string"})
 SQL_NAMES: Final = {"==": "=", "!=": "<>"}
 
@@ -147,6 +146,7 @@ def find_operator(context: StatementContext, node: syntax.Node, op: str, left: E
 def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args: Sequence[Expr]) -> Call:
     """The call of an overload with its arguments converted."""
     function = found.function
+    context.mixes_padding |= function.name in REPLACE_ELEMENTS and is_padded(found.result)
     converted = []
     for arg, target in zip(args, found.args, strict=True):
         keeps_spaces = function.name == "octet_length" and arg.type is not None

@@ -18,6 +18,7 @@ from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BPCHAR, SqlType
 from exdbsql.schema.values.array import Array
 
+REPLACE_ELEMENTS: Final = ("array_remove", "array_replace")
 _CHOOSE_A_VALUE: Final = ("min", "max", "mode", "percentile_disc")
 _WITH_COLUMNS: Final = (p.Values, p.SetOperation)
 
@@ -74,7 +75,7 @@ def with_padding_keys(context: StatementContext, body: Any, nodes: Collection[An
 
 def padded_definition(context: StatementContext, expr: Expr, *, is_key: bool) -> Expr:
     """Rewrite an expression over a row. The key of an index has no padding."""
-    if not context.mixes_padding:
+    if not (context.mixes_padding or has_mixed_padding(one for one in p.walk(expr) if isinstance(one, Column))):
         return expr
     expr = with_padding_keys(context, expr, ())
     return unpadded_key(expr) if is_key else expr
@@ -140,7 +141,7 @@ class _Rewriter:
         match new:
             case Column() if self._holds_key(new):
                 return _call(padded_value, new)
-            case Call(name="greatest" | "least") if _is_mixed(new.type):
+            case Call(routine=None) if new.name in ("greatest", "least", *REPLACE_ELEMENTS) and _is_mixed(new.type):
                 return _call(padded_value, replace(new, args=tuple(_call(padding_key, arg) for arg in new.args)))
             case p.SortKey():
                 return replace(new, expr=_key(new.expr))

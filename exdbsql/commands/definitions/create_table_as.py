@@ -12,6 +12,7 @@ from typing import Any
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.control import CreateTableAs
+from exdbsql.engine.ddl.transactional import stores_padding
 from exdbsql.engine.mvcc.memory import rows_size_function
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.codegen.function import in_numeric_context
@@ -58,16 +59,12 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     if statement.on_commit is None:
         schema = require_schema(transaction.below, schema_of(statement.name))
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
-    keeps_padding = statement.with_data and not in_startup_schema()
-    # A scalar stays text, because programs may store longer values in it later.
-    found = [
-        (one.padded_type if keeps_padding and one.type.is_array else None) or one.type
-        for one in query.statement.columns or ()
-    ]
+    found = [one.type for one in query.statement.columns or ()]
     kept = found if statement.on_commit is not None else [storable_type(session, one) for one in found]
     if in_startup_schema():
         found, kept = ([_startup_type(one) for one in kinds] for kinds in (found, kept))
-    types = [stored_type_sql(_without_bpchar(kind)) for kind in kept]
+    stored = [_without_bpchar(kind, stores_padding(session.engine)) for kind in kept]
+    types = list(map(stored_type_sql, stored))
     types = [text + collate_sql(one.collation) for text, one in zip(types, query.statement.columns or (), strict=True)]
     parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
@@ -85,7 +82,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     transaction.execute_ddl(replace(made, role=session.settings.current_user))
     if pending:
         store = transaction.table(statement.name)
-        places = [at for at, kind in enumerate(kept) if _without_bpchar(kind) != kind]
+        places = [at for at, kind in enumerate(kept) if stored[at] != kind]
         if pending.is_spilled:
             spill_table(transaction, store)
         for rows, _ in pending.batches():
@@ -148,8 +145,8 @@ def _startup_type(kind: SqlType) -> SqlType:
     return kind if element is None or is_user_defined(element) or listing("types", element.name) else kind.unconstrained
 
 
-def _without_bpchar(kind: SqlType) -> SqlType:
-    """Values of bpchar without a length are stored as text."""
-    if (kind.element or kind) != BPCHAR:
+def _without_bpchar(kind: SqlType, keeps_arrays: bool) -> SqlType:
+    """Values of bpchar without a length are stored as text, which supports all kinds of keys."""
+    if (kind.element or kind) != BPCHAR or (kind.is_array and keeps_arrays):
         return kind
     return array_of(TEXT) if kind.is_array else TEXT

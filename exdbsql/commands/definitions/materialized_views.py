@@ -94,9 +94,7 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
 
 
 def _column_type(column: ResultColumn) -> SqlType:
-    if in_startup_schema():
-        return column.type if column.type.names_objects else column.type.represented_as
-    return column.padded_type or column.type
+    return column.type.represented_as if in_startup_schema() and not column.type.names_objects else column.type
 
 
 def _execute(session: CommandSession, transaction: Transaction, text: str) -> None:

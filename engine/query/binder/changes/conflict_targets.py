@@ -96,8 +96,9 @@ def _as_in_an_index(
 ) -> Expr:
     context.mixes_padding = False  # An index binds each expression in a context of its own.
     expr = bind(node)
-    if not isinstance(expr, Column):
-        expr = collate_definition(context.dictionary, expr, source.table, source.rel, is_key=True)
+    if isinstance(expr, Column):
+        return expr
+    expr = collate_definition(context.dictionary, expr, source.table, source.rel, is_key=True)
     return padded_definition(context, expr, is_key=True)
 
 
