@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from exdbsql.engine.disk.binding import HAS_ROCKSDB, require_rocksdb
+from exdbsql.engine.disk.damage import DamagedFiles
 from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.disk.garbage import WORTH_BYTES, Usage
 from exdbsql.engine.disk.key_space import BATCH_KEYS, PREFIX_BYTES, Claim, KeySpace, prefix_of
@@ -51,7 +52,7 @@ class Disk:
         work_s: estimates the time to repeat all writes so far.
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
         failure: why the contents cannot be used any more, or None.
-        damage: describes a file of the database that is known to be damaged, or is "".
+        damage: describes a file of the database that is known to be damaged, or is "". `damaged_files` sets it.
         shortage: says why writes are refused for lack of space, or is "".
     """
 
@@ -62,6 +63,7 @@ class Disk:
         self.is_committing: Callable[[], bool] = lambda: False
         self.failure: DiskError | None = None
         self.damage = self.shortage = ""
+        self.damaged_files = DamagedFiles(self)
         self.ranges = RangeCache()
         self._lock = new_reentrant_lock()
         self._numbers = count(1)
@@ -100,7 +102,8 @@ class Disk:
             restore_files(saved, files, self._files, is_reader)
         except OSError as problem:
             raise disk_error(problem) from None
-        self._rocks = Rocks(self._files, self.memory_bytes // 2, any(map(Path.is_symlink, self._files.iterdir())))
+        has_symlinks = any(map(Path.is_symlink, self._files.iterdir()))
+        self._rocks = Rocks(self._files, self.memory_bytes // 2, has_symlinks, self.damaged_files)
         self._remove.detach()
         self._remove = weakref.finalize(self, _remove, self._files, self._process, self._rocks)
         self.ranges.capacity = self.memory_bytes // 8
@@ -241,6 +244,7 @@ class Disk:
             ]
             self._dropped.clear()
         with suppress(DiskError):  # the next write reports it
+            self.rocks.report_background_damage()
             files = self.rocks.files() if ranges else []
             for usage in ranges:
                 if usage.is_worth_compacting(files):

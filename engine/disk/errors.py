@@ -12,7 +12,7 @@ class DiskError(OperationalError):
         return DiskError(self.message, sqlstate=self.sqlstate, hint=self.hint)
 
 
-def disk_error(problem: Exception) -> Exception:
+def disk_error(problem: Exception, subject: str = "") -> Exception:
     """Return the error to raise. The binding raises a plain `Exception` with RocksDB's status, which names the file."""
     if type(problem) is not Exception and not isinstance(problem, OSError):
         return problem
@@ -20,11 +20,12 @@ def disk_error(problem: Exception) -> Exception:
     if "No space left" in text or "quota exceeded" in text:
         return DiskError(f"could not write table files: {text}", sqlstate=sqlstate.DISK_FULL, hint="Free disk space.")
     if text.startswith("Corruption") or "No such file" in text:
-        return damaged(text)
+        return damaged(text, subject)
     return DiskError(f"could not access table files: {text}", sqlstate=sqlstate.IO_ERROR)
 
 
-def damaged(what: str) -> DiskError:
-    """Return the error for a damaged or missing file, which `what` names."""
-    hint = "Restore a backup, or start the node with an empty data directory to copy the rows from other nodes."
-    return DiskError(f"a table file is damaged: {what}", sqlstate=sqlstate.DATA_CORRUPTED, hint=hint)
+def damaged(what: str, subject: str = "") -> DiskError:
+    """Return the error for a damaged or missing file, which `what` names. `subject` is what was being read."""
+    hint = 'Restore a backup, or save the readable rows with "exdbsql salvage".'
+    context = subject and f"could not read {subject}: "
+    return DiskError(f"{context}a table file is damaged: {what}", sqlstate=sqlstate.DATA_CORRUPTED, hint=hint)

@@ -5,6 +5,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.range_cache import Batch
+from exdbsql.engine.disk.readable import Gap, around_gaps, readable
 from exdbsql.engine.disk.rocks import Cursor
 from exdbsql.schema.base.locks import new_lock
 
@@ -103,6 +104,19 @@ class KeySpace:
         while (batch := self.read(start, stop, False, count))[0]:
             start = batch[0][-1] + b"\0"
             yield batch
+
+    def readable_batches(self, lost: list[tuple[bytes, bytes | None]]) -> Iterator[Batch]:
+        """Like `batches`, but skip what is damaged. Every value is the current one.
+
+        `lost` receives the start and stop of each range in which keys may be missing. Some keys of such a range may
+        still be yielded. A frozen handle cannot find those, and its ranges can be wider.
+        """
+        frozen, start, stop = self._frozen, self._prefix, self._end
+        for found in around_gaps(frozen, start, stop) if frozen else readable(self.disk.rocks, start, stop):
+            if isinstance(found, Gap):
+                lost.append((found.start[PREFIX_BYTES:], found.stop[PREFIX_BYTES:] if found.stop < stop else None))
+            else:
+                yield [key[PREFIX_BYTES:] for key in found[0]], found[1]
 
     def write(self, pairs: Iterable[tuple[bytes, bytes | None]]) -> None:
         """Store values in the given order. None deletes a key. Readers may see a part of the writes."""

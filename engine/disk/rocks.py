@@ -5,20 +5,30 @@
 - A write holds the GIL, also while RocksDB delays it. Writes therefore refuse the delay and sleep in Python.
 """
 
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.disk import forks
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
-from exdbsql.engine.disk.errors import disk_error
+from exdbsql.engine.disk.damage import DamagedFiles, table_file_in
+from exdbsql.engine.disk.errors import DiskError, disk_error
+from exdbsql.engine.disk.manifest import write_manifest
+from exdbsql.engine.disk.saved_files import link_file
 from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 if HAS_ROCKSDB:
     import rocksdict
 
 BATCH_BYTES: Final = 1 << 20
 """A read ends once its values have this size."""
+
+BEYOND_KEYS: Final = b"\xff" * 8
 
 _FORMAT_VERSION: Final = 6
 """With the checksum and the compression, it keeps the files readable by an older RocksDB if the defaults change."""
@@ -28,6 +38,7 @@ _INDEX_RESTART_KEYS: Final = 16
 _FILE_BYTES: Final = 32 << 20
 _OPEN_FILES: Final = 400
 _BLOOM_BITS: Final = 10
+_VIEW_BYTES: Final = 1 << 20
 _DELAY_S: Final = 0.002
 _LONGEST_DELAY_S: Final = 60.0
 """Applies only after a failed compaction, when the delay may never end."""
@@ -81,14 +92,16 @@ def _options(memory_bytes: int) -> "rocksdict.Options":
 class Cursor:
     """Reads a range of keys as it was when the cursor was made. Thread-safe."""
 
-    __slots__ = ("__weakref__", "_bounds", "_iterator", "_lock")
+    __slots__ = ("__weakref__", "_bounds", "_error", "_iterator", "_lock")
 
-    def __init__(self, database: Any, start: bytes, stop: bytes) -> None:
+    def __init__(
+        self, database: Any, start: bytes, stop: bytes, error: Callable[[Exception, bytes], Exception]
+    ) -> None:
         options = rocksdict.ReadOptions()
         options.set_iterate_lower_bound(start)
         options.set_iterate_upper_bound(stop)
         self._bounds = start, stop  # RocksDB points into these objects.
-        self._iterator = database.iter(options)
+        self._iterator, self._error = database.iter(options), error
         self._lock = new_lock()
 
     def read(self, start: bytes, stop: bytes, reverse: bool, count: int, skip: int) -> tuple[list[bytes], list[bytes]]:
@@ -117,12 +130,19 @@ class Cursor:
                     advance()
                 iterator.status()
         except Exception as problem:  # noqa: BLE001  # the binding has no classes of errors
-            raise disk_error(problem) from None
+            self._forget_failure()
+            raise self._error(problem, start) from None
         return keys, values
+
+    def _forget_failure(self) -> None:
+        """Leave all blocks. RocksDB would repeat the error for the sound block that it has read before."""
+        with self._lock:
+            if (iterator := self._iterator) is not None:
+                iterator.seek(BEYOND_KEYS)
 
     def close(self) -> None:
         """Release the files."""
-        self._iterator = None
+        self._iterator, self._error = None, lambda problem, key: disk_error(problem)
 
 
 class Rocks:
@@ -130,8 +150,12 @@ class Rocks:
 
     is_running = False
 
-    def __init__(self, folder: Path, memory_bytes: int, keeps_files_open: bool = False) -> None:
+    def __init__(
+        self, folder: Path, memory_bytes: int, keeps_files_open: bool = False, damaged: DamagedFiles | None = None
+    ) -> None:
         forks.register(self)
+        self.folder, self.damaged = folder, damaged
+        self._background_errors = 0
         options = _options(memory_bytes)
         if keeps_files_open:
             options.set_max_open_files(-1)
@@ -147,11 +171,54 @@ class Rocks:
         try:
             return self._database.get(key)
         except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
-            raise disk_error(problem) from None
+            raise self.error(problem, key if isinstance(key, bytes) else key[0]) from None
 
     def cursor(self, start: bytes, stop: bytes) -> Cursor:
         """Return a cursor for a range."""
-        return Cursor(self._database, start, stop)
+        return Cursor(self._database, start, stop, self.error)
+
+    @contextmanager
+    def view(self, start: bytes, stop: bytes, includes: Callable[[str], bool]) -> Iterator[Cursor]:
+        """Open some of the current files again, by name, and yield a cursor. It shares no cache with the database."""
+        with _call(TemporaryDirectory, "", "view-", self.folder, True) as folder:
+            files = _call(self._link_files, Path(folder), start, stop, includes)
+            _call(write_manifest, Path(folder), [file[:4] for file in reversed(files)])
+            options = _options(_VIEW_BYTES)
+            options.set_paranoid_checks(False)
+            options.set_max_file_opening_threads(1)
+            database = _call(rocksdict.Rdict, folder, options, None, rocksdict.AccessType.read_only())
+            with closing(Cursor(database, start, stop, self.error)) as cursor:
+                del database
+                yield cursor
+
+    def _link_files(self, folder: Path, start: bytes, stop: bytes, includes: Callable[[str], bool]) -> list[TableFile]:
+        while True:
+            files = [f for f in self.files() if f.first_key < stop and f.last_key >= start and includes(f.name)]
+            for file in files:
+                source, target = self.folder / file.name, folder / file.name
+                with suppress(FileNotFoundError):  # if it is still current, the cursor reports it
+                    if not (target.exists() or link_file(source, target, False)):
+                        shutil.copyfile(source, target)
+            if {file.name for file in files} <= {file.name for file in self.files()}:
+                return files
+
+    def error(self, problem: Exception, key: bytes = b"") -> Exception:
+        """Return the error to raise for a failure of RocksDB, and report damage. `key` is what was being read."""
+        if (damaged := self.damaged) is None:
+            return disk_error(problem)
+        error = disk_error(problem, damaged.subject_of(key))
+        if isinstance(error, DiskError) and error.sqlstate == DATA_CORRUPTED:
+            damaged.report(self.folder / table_file_in(error.message), error.message)
+        return error
+
+    def report_background_damage(self) -> None:
+        """Report the damage that a compaction has met. RocksDB states it only in its own log."""
+        if (errors := self.figure("background-errors")) != self._background_errors:
+            for line in _call((self.folder / "LOG").read_text, "utf-8", "replace").splitlines():
+                if cause := line.partition("background compaction error: ")[2]:
+                    self.error(Exception(cause.partition(", Accumulated")[0]))
+                if line.endswith(f"error counts: {errors}"):  # the counter rises before the line is written
+                    self._background_errors = errors
 
     def write(self, prefix: bytes, pairs: list[tuple[bytes, bytes | None]]) -> tuple[int, int]:
         """Store or delete keys under a prefix. Return the bytes written and the number of deletions."""
@@ -182,7 +249,7 @@ class Rocks:
             self._database.write(batch, self._writing)
         except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
             if "Write stall" not in str(problem):
-                raise disk_error(problem) from None
+                raise self.error(problem) from None
             self._delayed_since = self._delayed_since or monotonic()
             if monotonic() > self._delayed_since + _LONGEST_DELAY_S and self.figure("background-errors"):
                 raise disk_error(OSError("their compaction has failed; the disk may be full")) from None

@@ -48,11 +48,11 @@ def restore_files(saved: Path, files: Files, target: Path, is_reader: bool) -> N
             raise damaged(f"{file} has {found} bytes instead of {size}")
         if _checksum(file) != checksum:
             raise damaged(f"{file} has a wrong checksum")
-        if file.suffix != TABLE_FILE or not _link(file, target / file.name, is_reader):
+        if file.suffix != TABLE_FILE or not link_file(file, target / file.name, is_reader):
             shutil.copyfile(file, target / file.name)
 
 
-def _link(source: Path, target: Path, is_reader: bool) -> bool:
+def link_file(source: Path, target: Path, is_reader: bool) -> bool:
     """Return False if the file system has no links. The folder of a reader may be on another file system."""
     for link in (os.link, os.symlink) if is_reader else (os.link,):
         try:
