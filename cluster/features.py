@@ -60,6 +60,9 @@ LEVEL_4_DDL: Final = 4
 LINEAGES: Final = 4
 """The dots of rows that are inserted after an eviction have a third field."""
 
+HEALTH_REPORTS: Final = 4
+"""The messages about the health of nodes. Only the peer needs this level."""
+
 SUPPORTED_LEVEL: Final = 4
 """The highest level of this version. A level includes all lower ones."""
 

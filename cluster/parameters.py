@@ -298,6 +298,8 @@ class ClusterParams:
     secret: str | None = field(default=None, repr=False)
     secret_required: bool = True
     hub_only: bool = False
+    election_timeout_ms: int = 1000
+    stall_timeout_ms: int = 3000
     tcp: TcpParameters = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -396,6 +398,8 @@ class ClusterParams:
 
     def _check_numbers(self) -> None:
         check_int("conn_pool_factor", self.conn_pool_factor, 1, 100)
+        check_int("election_timeout_ms", self.election_timeout_ms, 300, MAX_MS)
+        check_int("stall_timeout_ms", self.stall_timeout_ms, 2000, MAX_MS)
         check_int("sync_msg_objects", self.sync_msg_objects, 1, 10_000_000)
         check_int("sync_msg_size", self.sync_msg_size, 0, MAX_BYTES)
         check_int("clusterSendBuf", self.clusterSendBuf, 0, MAX_BYTES)

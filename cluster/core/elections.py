@@ -12,9 +12,10 @@ an election immediately, and voters do not wait for the election timeout.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.ballot import Ballot, Vote
+from exdbsql.cluster.core.health_states import HEALTHY
 from exdbsql.cluster.core.messages import Confirmation, ConfirmRequest, PreVote, PreVoteReply, TimeoutNow, VoteRequest
 from exdbsql.cluster.core.messages import Vote as VoteMessage
 from exdbsql.cluster.core.phases import (
@@ -32,6 +33,9 @@ from exdbsql.cluster.core.phases import (
 if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
 
+MAX_DOUBLINGS: Final = 4
+"""Each failed round doubles the time for the next one, up to this number of times."""
+
 
 class Elections:
     """The candidate's and the voter's side of an election."""
@@ -41,6 +45,31 @@ class Elections:
         self.pre_ballot = Ballot(core.id)
         self.ballot = Ballot(core.id)
         self._delayed: tuple[int, ConfirmRequest] | None = None
+        self.rounds = 0
+        """The terms in which this node has voted since it last had a leader."""
+
+    # ---- timeouts ----
+
+    def leader_timeout_ms(self) -> int:
+        """The silence after which a leader and its followers give each other up. It grows on a slow disk."""
+        config = self.core.config
+        return max(config.election_ms, config.leader_timeout_ms) + 2 * self.core.health.saves.fastest_ms
+
+    def patience_ms(self) -> int:
+        """How long this node waits beyond its random deadline.
+
+        A round must last until the voters have saved their votes. A sick node lets the healthy ones campaign first.
+        """
+        c, round_ms = self.core, self.core.config.election_ms
+        if not c.config.stall_ms or c.id in c.sites.ids:
+            return 0
+        deference_ms = 0 if c.health.state_of(c.id) == HEALTHY else 2 * round_ms
+        if c.leader is not None:
+            return deference_ms + self.leader_timeout_ms() - round_ms
+        if not self.rounds:
+            return deference_ms
+        saving_ms = 2 * min(c.health.saves.latest_ms, c.config.stall_ms + c.health.saves.fastest_ms)
+        return deference_ms + saving_ms + (round_ms << min(self.rounds - 1, MAX_DOUBLINGS)) - round_ms
 
     # ---- the candidate ----
 

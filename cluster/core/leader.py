@@ -114,6 +114,7 @@ class Leader:
         else:
             self.append(NOOP, b"")
         self._beat()
+        c.health.judge.start()
 
     def stop(self) -> None:
         self.backlog.clear()
@@ -211,16 +212,18 @@ class Leader:
             self._beat()
         if c.now >= self._site_batch_at:
             self._is_site_batch, self._site_batch_at = True, c.now + c.config.retry_ms
-        if not c.rule.is_quorum(c.configuration, self.answering()):
+        if not c.rule.is_quorum(
+            c.configuration, self.answering(c.config.election_ms + c.elections.leader_timeout_ms())
+        ):
             c.become_follower(None)
         elif self.handing_to is not None and c.now >= self.handing_until:
             self.handing_to = None
         elif self.handing_to is None and (c.membership.leaving or c.sites.need_another_leader()):
             self.hand_over(None)
 
-    def answering(self) -> set[int]:
+    def answering(self, within_ms: int = 0) -> set[int]:
         """The nodes that answered recently, including this one."""
-        recent = self.core.now - 2 * self.core.config.election_ms
+        recent = self.core.now - (within_ms or 2 * self.core.config.election_ms)
         return {self.core.id} | {i for i, p in self.progress.items() if p.heard_ms >= recent}
 
     def _beat(self) -> None:
@@ -284,7 +287,8 @@ class Leader:
         c = self.core
         if node_id in c.sites.ids and p.state != PROBE and c.now < p.moved_ms + c.config.resume_ms:
             return False
-        return p.has_lost(c.now, c.config.heartbeat_ms)
+        report = c.health.reports.get(node_id)
+        return p.has_lost(c.now, c.config.heartbeat_ms + (0 if report is None else 2 * report.fastest_save_ms))
 
     def on_snapshot_reply(self, sender: int, m: SnapshotReply) -> None:
         p = self.progress.get(sender)
@@ -607,19 +611,23 @@ class Leader:
 
     # ---- handing over ----
 
-    def hand_over(self, to: int | None) -> None:
-        """Let another node lead: `to`, or the connected voter that holds most and is not recovering."""
+    def successors(self) -> list[int]:
+        """The connected voters that are not recovering. Fit ones come first, and among them those that hold most."""
         c = self.core
-        if c.role != LEADER:
-            return
-        fit = [
-            (p.match, c.configuration.rank(i), i)
+        ranked = [
+            (c.health.judge.is_fit(i), p.match, c.configuration.rank(i), i)
             for i, p in self.progress.items()
-            if i in c.present and not p.recovering and c.configuration.rank(i) > 0 and (to is None or i == to)
+            if i in c.present and not p.recovering and c.configuration.rank(i) > 0
         ]
-        if not fit:
+        return [one[-1] for one in sorted(ranked, reverse=True)]
+
+    def hand_over(self, to: int | None) -> None:
+        """Let another node lead: `to` if it is fit, or without `to` the best successor."""
+        c = self.core
+        chosen = [i for i in self.successors() if to is None or (i == to and c.health.judge.is_fit(i))]
+        if not chosen:
             return
-        self.handing_to = max(fit)[2]
+        self.handing_to = chosen[0]
         self.handing_until = c.now + c.config.election_ms
         self._hand_over_if_ready()
 

@@ -123,7 +123,7 @@ class Grants:
             return False
         if node_id == c.id:
             return True
-        if not self._keeps_up(node_id):
+        if not (self._keeps_up(node_id) and c.health.judge.is_fit(node_id)):
             return False
         self.holders[node_id] = _UNTIL_NEXT_TICK
         c.promise.renew()

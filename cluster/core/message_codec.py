@@ -7,12 +7,13 @@ Valid messages of the commit path (:mod:`.entries`) take a fast path. The genera
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, Final, get_type_hints
 
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.entries import Append, AppendReply, Entry, GuardedAppend, Proposal, Propose
 from exdbsql.cluster.core.lineage import LONGEST, Lineage
-from exdbsql.cluster.core.messages import MAX_MEMBERS, MESSAGE_KINDS, Message, Watermark
+from exdbsql.cluster.core.messages import MAX_MEMBERS, MESSAGE_KINDS, Judgement, Message, Watermark
 from exdbsql.schema.errors import ProtocolError
 
 MAX_TEXT: Final = 4096
@@ -197,11 +198,11 @@ def _proposals(value: object) -> tuple[Proposal, ...]:
     return tuple([_record(Proposal, item) for item in _sequence(value)])
 
 
-def _watermarks(value: object) -> tuple[Watermark, ...]:
+def _per_member(cls: type, value: object) -> tuple[Any, ...]:
     items = _sequence(value)
     if len(items) > MAX_MEMBERS:
-        raise ProtocolError(f"expected at most {MAX_MEMBERS} watermarks, not {len(items)}")
-    return tuple([_record(Watermark, item) for item in items])
+        raise ProtocolError(f"expected at most {MAX_MEMBERS} {cls.__name__.lower()}s, not {len(items)}")
+    return tuple([_record(cls, item) for item in items])
 
 
 def _lineage(value: object) -> Lineage:
@@ -226,12 +227,13 @@ _CHECKS: dict[object, Callable[[object], Any]] = {
     tuple[Entry, ...]: _entries,
     tuple[Proposal, ...]: _proposals,
     Configuration: _configuration,
-    tuple[Watermark, ...]: _watermarks,
+    tuple[Watermark, ...]: partial(_per_member, Watermark),
+    tuple[Judgement, ...]: partial(_per_member, Judgement),
     Lineage: _lineage,
 }
 _FIELDS: dict[Any, tuple[tuple[str, Callable[[object], Any]], ...]] = {
     cls: tuple((name, _CHECKS[hint]) for name, hint in get_type_hints(cls).items())
-    for cls in (*MESSAGE_KINDS, Entry, Proposal, Member, Configuration, Watermark)
+    for cls in (*MESSAGE_KINDS, Entry, Proposal, Member, Configuration, Watermark, Judgement)
 }
 
 

@@ -272,6 +272,28 @@ class Outcomes(NamedTuple):
     confirmed_hash: int
 
 
+class Judgement(NamedTuple):
+    """R19: what the leader has found about a member that is not healthy."""
+
+    node_id: int
+    state: str
+    is_excluded: bool
+    is_lost: bool
+
+
+class HealthReport(NamedTuple):
+    """R19: the sender's own condition. Only a leader adds judgements."""
+
+    cluster: int
+    term: int
+    state: str
+    fastest_save_ms: int
+    latest_save_ms: int
+    asked_ms: int
+    """The follower's clock. The leader echoes that of the latest report, or sends -1."""
+    judgements: tuple[Judgement, ...]
+
+
 Message = (
     Hello
     | Ask
@@ -302,6 +324,7 @@ Message = (
     | LeaderCheck
     | LeaderCheckReply
     | Outcomes
+    | HealthReport
 )
 
 MESSAGE_KINDS: tuple[type[Message], ...] = (
@@ -335,6 +358,7 @@ MESSAGE_KINDS: tuple[type[Message], ...] = (
     LeaderCheckReply,
     GuardedAppend,
     Outcomes,
+    HealthReport,
 )
 """The place in this list is the kind's number on the wire; new kinds go to the end."""
 

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.cluster.core.configuration import Configuration
 from exdbsql.cluster.core.entries import Append
+from exdbsql.cluster.core.messages import HealthReport
 from exdbsql.cluster.core.phases import ENDED, LEADER
 from exdbsql.cluster.core.ready import OutcomeMark, Save
 
@@ -32,6 +33,7 @@ class Persistence:
         self._committed = 0
         """What the disk knows to be committed."""
         self._saved_ms = 0
+        self._is_saving_term = False
         self._outcomes: OutcomeMark | None = None
         self.marker = core.config.marker
         """The marker that the host was last told to write."""
@@ -65,6 +67,12 @@ class Persistence:
         self._committed, self._outcomes = saved.committed, saved.outcomes
         return True
 
+    @property
+    def has_saved_term(self) -> bool:
+        """Whether a message may name the current term without waiting for a save."""
+        c = self.core
+        return not (c.config.durable and c.holds_what_it_promised and (c.hard_changed or self._is_saving_term))
+
     def may_wait(self) -> bool:
         """Whether only a leader's new entries are unsaved, and the turn's output does not depend on their save.
 
@@ -73,7 +81,7 @@ class Persistence:
         c = self.core
         if c.role != LEADER or c.unsaved_from is None or c.hard_changed or c.marker or c.events:
             return False
-        return all(isinstance(message, Append) for _, message in c.out)
+        return all(isinstance(message, (Append, HealthReport)) for _, message in c.out)
 
     def precedes_marker(self) -> bool:
         """Whether the pending marker ends the phase `founded`, and must therefore follow the save (rule 5)."""
@@ -93,6 +101,7 @@ class Persistence:
                 return None
         outcomes = outcome_mark()
         save = self._since(c.log.last_index + 1 if c.unsaved_from is None else c.unsaved_from, outcomes)
+        self._is_saving_term = c.hard_changed
         c.hard_changed, c.unsaved_from, c.unsaved_snapshot = False, None, None
         self._committed, self._saved_ms, self._outcomes = c.commit, c.now, outcomes
         return save
@@ -110,6 +119,7 @@ class Persistence:
     def saved(self, save: Save) -> None:
         """Record a synced save, ignoring entries that were replaced in the meantime."""
         c = self.core
+        self._is_saving_term = False
         for index in range(save.first_index + len(save.entries) - 1, c.stable, -1):
             if index < save.first_index or c.log.term_at(index) == save.entries[index - save.first_index].term:
                 c.stable = max(c.stable, min(index, c.log.last_index))

@@ -7,6 +7,7 @@ These modules implement the rules of docs/consensus.md:
 - R7, joint membership change: membership.py and quorum.py
 - R8, single bootstrap: bootstrap.py
 - R12, current reads: read_index.py and leases.py
+- R19, health: health.py, judge.py and long_work.py
 
 persistence.py handles a durable node's saved state. sites.py has the rules for learners on slow links.
 
@@ -36,10 +37,12 @@ from exdbsql.cluster.core.configuration import EMPTY, Configuration, Member
 from exdbsql.cluster.core.elections import Elections
 from exdbsql.cluster.core.entries import CONFIG, RECOVERY, Append, AppendReply, Entry, GuardedAppend
 from exdbsql.cluster.core.follower import Follower
+from exdbsql.cluster.core.health import Health
 from exdbsql.cluster.core.leader import Leader
 from exdbsql.cluster.core.leases import Grants, Lease, Promise
 from exdbsql.cluster.core.lineage import Lineage
 from exdbsql.cluster.core.log import Log
+from exdbsql.cluster.core.long_work import LongWork
 from exdbsql.cluster.core.membership import Membership
 from exdbsql.cluster.core.message_codec import configuration_from_wire, configuration_to_wire
 from exdbsql.cluster.core.messages import Message
@@ -172,6 +175,8 @@ class Core:
         self.unsaved_snapshot: SnapshotData | None = None
 
         self.sites = Sites(self)
+        self.health = Health(self)
+        self.long_work = LongWork(self)
         self.elections = Elections(self)
         self.leading = Leader(self)
         self.following = Follower(self)
@@ -218,6 +223,7 @@ class Core:
             msg.ReadReply: self.reads.on_reply,
             msg.LeaderCheck: self.read_service.on_check,
             msg.LeaderCheckReply: self.read_service.on_check_reply,
+            msg.HealthReport: self.health.on_report,
         }
 
     def _begin(self) -> None:
@@ -243,7 +249,7 @@ class Core:
         """Advance the clock by at most a third of the election timeout, so that a stalled host causes no election."""
         if self._last_tick is not None:
             self.now += max(0, min(now_ms - self._last_tick, self.config.election_ms // 3))
-        self._last_tick = self.clock_ms = now_ms
+        self._last_tick = self.clock_ms = self.health.progressed_ms = now_ms
         if self.phase in ENDED:
             return
         self.bootstrap.tick()
@@ -258,8 +264,9 @@ class Core:
             self.refresh_presence()
         if self.role == LEADER:
             self.leading.tick()
-        elif self.phase in IN_CLUSTER and self.now >= self.deadline:
+        elif self.phase in IN_CLUSTER and self.now >= self.deadline + self.elections.patience_ms():
             self.elections.time_out()
+        self.health.tick()
 
     def step(self, sender: int, message: Message) -> None:
         """Handle a message from a verified sender."""
@@ -282,12 +289,13 @@ class Core:
                 return  # R6 (a): no vote, no acknowledgement, no answer
         handler(sender, message)
 
-    def connected(self, node_id: int, incarnation: int, is_site: bool = False) -> None:
+    def connected(self, node_id: int, incarnation: int, is_site: bool = False, reports_health: bool = True) -> None:
         """The transport reaches this node now."""
         if node_id == self.id:
             return
         self.present[node_id] = incarnation
         self.sites.note(node_id, is_site)
+        self.health.on_connection_change(node_id, reports_health)
         self.rollback.on_connection_change(node_id)
         self.bootstrap.greet(node_id)
         self.recovery.ask(node_id)
@@ -301,16 +309,21 @@ class Core:
         """
         self.present.pop(node_id, None)
         self.sites.note(node_id, False)
+        self.health.on_connection_change(node_id, False)
         self.rollback.on_connection_change(node_id)
         self.bootstrap.forget(node_id)
         if self.role == LEADER:
             self.leading.on_disconnected(node_id)
         elif node_id == self.leader:
-            self.set_leader(None)
-            self.heard_leader_ms = -1
-            soon = self.now + self.random.randrange(self.config.heartbeat_ms, self.config.election_ms)
-            self.deadline = min(self.deadline, soon)
+            self.lose_leader()
         self.refresh_presence()
+
+    def lose_leader(self) -> None:
+        """Campaign soon, because the leader is known to have failed."""
+        self.set_leader(None)
+        self.heard_leader_ms = -1
+        soon = self.now + self.random.randrange(self.config.heartbeat_ms, self.config.election_ms)
+        self.deadline = min(self.deadline, soon)
 
     def flush(self) -> None:
         """Advance the commit index and send the appends accumulated in this turn."""
@@ -393,6 +406,7 @@ class Core:
         self.voted_for, self.voted_incarnation = candidate, incarnation
         self.voted_recovering = self.phase == RECOVERING
         self.hard_changed = True
+        self.elections.rounds += 1
 
     def become_follower(self, leader: int | None) -> None:
         if self.role == LEADER:
@@ -407,9 +421,11 @@ class Core:
             self.reads.start_over()
             self.read_service.start_over()
             self.grants.start_over()
+            self.health.on_leader_change()
             self.leaderless_since = self.now
             self._missed_a_leader = False
             if leader is not None:
+                self.elections.rounds = 0
                 self.bootstrap.told.clear()  # from before it led: who has no leader again asks again what the others are
             self.events.append(LeaderChanged(leader, self.term))
             self.refresh_presence()

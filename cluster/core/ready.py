@@ -170,6 +170,10 @@ class OutcomesDiffer(NamedTuple):
     remedy: str
 
 
+class HealthChanged(NamedTuple):
+    """The leader's judgements of the members have changed (R19)."""
+
+
 class Stopped(NamedTuple):
     """All active nodes have asked to stop, and everyone here has heard of it: the host may close everything."""
 
@@ -189,6 +193,7 @@ Event = (
     | Refused
     | Diverged
     | OutcomesDiffer
+    | HealthChanged
     | Stopped
     | Left
 )

@@ -26,7 +26,9 @@ class ReplicaConfig:
         heartbeat_ms: between heartbeats of a leader.
         site_heartbeat_ms: between its heartbeats to a site (``sites.py``).
         hub_only: this node is a site.
-        election_ms: a follower that hears nothing for election_ms to 2 × election_ms stands for election.
+        election_ms: a round of an election lasts for election_ms to 2 × election_ms, unless it has to adapt.
+        leader_timeout_ms: the silence after which a connected leader is replaced, if it exceeds `election_ms`.
+        stall_ms: a node without progress for so long is stalled (R19); 0 for no health states and fixed timeouts.
         retry_ms: between repeated questions (hello, ask, join, unanswered proposals).
         lease_ms: the duration of a read lease (R12), the same on all nodes; 0 for no leases.
         max_append_entries, max_append_bytes: bounds of one Append message.
@@ -60,6 +62,8 @@ class ReplicaConfig:
     site_heartbeat_ms: int = 1000
     hub_only: bool = False
     election_ms: int = 300
+    leader_timeout_ms: int = 0
+    stall_ms: int = 0
     retry_ms: int = 200
     lease_ms: int = 0
     max_append_entries: int = 2000

@@ -83,10 +83,14 @@ class ApplyWait:
                 del self._asked[sender, number]
                 self._host.send_control(sender, [APPLIED, number])
 
-    def peer_lost(self, node_id: int) -> None:
-        """Stop waiting for a disconnected node."""
+    def give_up(self, node_id: int) -> None:
+        """Stop waiting for a node."""
         for number in list(self._waiting):
             self._answered(node_id, number)
+
+    def peer_lost(self, node_id: int) -> None:
+        """Forget a disconnected node."""
+        self.give_up(node_id)
         for key in [key for key in self._asked if key[0] == node_id]:
             del self._asked[key]
 

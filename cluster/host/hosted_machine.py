@@ -2,14 +2,13 @@
 
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
+from exdbsql.cluster.core.health_states import HEALTHY
 from exdbsql.cluster.core.spool import Spool
 from exdbsql.cluster.replica.machine import CountedMachine
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.threads.strand import Strand
-
-T = TypeVar("T")
 
 BRIEF_BYTES: Final = 16 * 1024
 """A command of this size is applied within a few milliseconds, unless it changes definitions."""
@@ -24,11 +23,11 @@ class HostedMachine(CountedMachine):
         is_locked: tells whether another thread holds the lock that a command needs.
         diverged: called when the state must no longer be served.
         definitions: encodes the current definitions.
-        is_working: a thread is changing the state for the strand.
+        storage_state: tells whether the files of the state are healthy, full or damaged.
     """
 
     strand = Strand()
-    is_working = False
+    storage_state: Callable[[], str] = staticmethod(lambda: HEALTHY)
     is_brief: Callable[[bytes], bool] = staticmethod(lambda command: True)
     is_locked: Callable[[], bool] = staticmethod(lambda: False)
     diverged: Callable[[], None] = staticmethod(lambda: None)
@@ -40,9 +39,9 @@ class HostedMachine(CountedMachine):
         if strand.fibers is not None:
             strand.give_way()
             if len(command) > BRIEF_BYTES or self.is_locked() or not (self.is_brief(command) and self.holds_its_log):
-                return self._work(partial(super().apply, index, origin, command))
+                return strand.offload(partial(super().apply, index, origin, command))
         elif strand.expects_long():
-            return self._work(partial(super().apply, index, origin, command))
+            return strand.offload(partial(super().apply, index, origin, command))
         return super().apply(index, origin, command)
 
     def new_spool(self) -> Spool:
@@ -51,14 +50,7 @@ class HostedMachine(CountedMachine):
 
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the state by a snapshot's."""
-        self._work(partial(super().restore, chunks))
-
-    def _work(self, work: Callable[[], T]) -> T:
-        self.is_working = True
-        try:
-            return self.strand.offload(work)
-        finally:
-            self.is_working = False
+        self.strand.offload(partial(super().restore, chunks))
 
     def _begin(self) -> None:
         self.strand.offload(super()._begin)

@@ -35,14 +35,21 @@ class NodeLockHost:
         self.awaits_incarnation = False
         """Whether `follow` has left out a node that is starting."""
         self.service = LockService(self._core.id, self, weak)
-        self.advisory = AdvisoryWatch(self._core.id, self.service, self.now, self._core.sites.awaits_heartbeat)
+        self.advisory = AdvisoryWatch(self._core.id, self.service, self.now, self._awaits_leader)
         ready_loop.proposals.submit_locked = self.submit
+        self._core.health.judge.may_hold_locks = self._may_hold_locks
+
+    def _awaits_leader(self) -> bool:
+        return self._core.sites.awaits_heartbeat() or self._core.health.is_in_doubt
+
+    def _may_hold_locks(self, node_id: int) -> bool:
+        return self._term != self._core.term or self.service.may_hold_locks(node_id)
 
     def follow(self) -> None:
         """Adapt to the current leader and connections.
 
         A restarted node reclaims no locks. It is therefore served only when its former commits can no longer arrive.
-        A silent site counts as disconnected.
+        A silent site and an excluded node count as disconnected.
         """
         core, transport = self._core, self._ready_loop.transport
         if transport is None or self._ready_loop.ended:
@@ -50,8 +57,8 @@ class NodeLockHost:
         leads = core.leader == core.id
         if leads and core.term != self._term:
             self._term, self._term_start = core.term, core.log.last_index
-        silent = core.sites.silent()
-        nodes = [one for one in (core.id, *transport.up_peers()) if one not in silent] if leads else []
+        absent = core.sites.silent().union(filter(core.health.is_excluded, core.present))
+        nodes = [one for one in (core.id, *transport.up_peers()) if one not in absent] if leads else []
         begun = [*filter(self._replica.has_begun, nodes)]
         self.awaits_incarnation = begun != nodes
         self.service.follow(core.term, serves=core.id in begun, peers=[one for one in begun if one != core.id])

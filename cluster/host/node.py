@@ -19,9 +19,11 @@ from pathlib import Path
 from typing import Any, Final, cast
 
 from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.health_states import DAMAGED, FULL, HEALTHY, STALLED
 from exdbsql.cluster.core.ready import Saved
 from exdbsql.cluster.host.attachment import Attachment, refuse_another_cluster
 from exdbsql.cluster.host.barrier import BarrierCall
+from exdbsql.cluster.host.current_reads import clock_s
 from exdbsql.cluster.host.exchange_calls import ExchangeCalls
 from exdbsql.cluster.host.hosted_machine import HostedMachine
 from exdbsql.cluster.host.incarnations import RuntimeFactory, usable
@@ -214,6 +216,10 @@ class ClusterNode:
             is_locked: tells whether that lock is held.
         """
         self._machine.strand.expects_long, self._machine.is_locked = expects_long, is_locked
+
+    def watch_storage(self, storage_state: Callable[[], str]) -> None:
+        """Let the node's health follow a function that returns HEALTHY, FULL or DAMAGED. It is called at each tick."""
+        self._machine.storage_state = storage_state
 
     @property
     def is_listening(self) -> bool:
@@ -607,6 +613,21 @@ class ClusterNode:
     def status(self) -> ReplicaStatus:
         """The replica's last status."""
         return self._runtime.status
+
+    def health(self) -> str:
+        """This node's state of health (R19). It is up to date even while the node is stalled."""
+        runtime = self._runtime
+        if runtime.ready_loop.ended or runtime.ready_loop.transport is None:
+            return self._machine.storage_state()
+        health = runtime.replica.core.health
+        return STALLED if health.is_stalled(int(clock_s() * 1000)) else health.state_of(self.node_id)
+
+    def wants_clients(self) -> bool:
+        """Whether new clients should come here. A full or damaged node takes them if no voter is healthy."""
+        if (state := self.health()) not in (FULL, DAMAGED):
+            return state == HEALTHY
+        status = self.status()
+        return not any(member.rank and status.health.get(member.node_id) == HEALTHY for member in status.members)
 
     def info(self) -> ClusterInfo:
         """Counters. May be called from callbacks."""

@@ -27,8 +27,7 @@ from exdbsql.cluster.core.entries import Append
 from exdbsql.cluster.core.message_codec import to_wire
 from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.host.apply_wait import ApplyWait
-from exdbsql.cluster.host.current_reads import CurrentReads
-from exdbsql.cluster.host.hosted_machine import BRIEF_BYTES
+from exdbsql.cluster.host.current_reads import CurrentReads, clock_s
 from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.host.window import Window
 from exdbsql.cluster.parameters import ClusterWindow
@@ -56,11 +55,6 @@ SLOW_S: Final = 0.02
 GATHER_S: Final = 0.001
 """The longest time for which submissions wait for the next thread to wake up."""
 
-SLOW_DISK_S: Final = 0.001
-"""If a save takes longer, the next `SLOW_SAVES` leave a loop that serves clients. A quicker one is not worth a thread."""
-
-SLOW_SAVES: Final = 8
-
 NEWS_S: Final = 0.005
 """The longest delay of the commit index to followers that do not wait for it."""
 
@@ -72,10 +66,6 @@ class ReadyLoopOwner(Protocol):
 
     def finish(self, failure: Error | None = None) -> None:
         """Stop the runtime soon."""
-        ...
-
-    def is_at_hand(self) -> bool:
-        """Whether no other thread holds the state machine's lock."""
         ...
 
     def take_events(self, events: Sequence[core_ready.Event]) -> None:
@@ -116,7 +106,7 @@ class ReadyLoop:
         self.strand = Strand()
         self.transport: TcpTransport | None = None
         self.flush_locks: Callable[[], None] = lambda: None
-        self.submitted = self._slow_saves = 0
+        self.submitted = 0
         self.is_far = False
         self.ended = False
         self._node_id = node_id
@@ -258,7 +248,7 @@ class ReadyLoop:
         elif ready.remove_marker:
             self._marker_file.remove()
         if ready.messages:
-            self._send(ready.messages)
+            self.send(ready.messages)
         if ready.outcomes:
             self._settle(ready.outcomes)
         self._apply_wait.advance()
@@ -268,22 +258,20 @@ class ReadyLoop:
             self._owner.take_events(ready.events)
 
     def _save(self, disk: DiskWriter, save: core_ready.Save) -> None:
-        """Save in a thread, unless the disk has been quick and the save is small."""
+        """Save in a thread, so that a disk that hangs does not stop a loop with clients."""
         assert self.transport is not None
         self.transport.turn.flush()  # the messages of earlier turns must not wait for the disk
-        size = sum(len(entry.data) for entry in save.entries)
-        if self._slow_saves or save.snapshot is not None or size > BRIEF_BYTES or not self._owner.is_at_hand():
-            self.strand.offload(partial(self._time_save, disk, save))
-        else:
-            self._time_save(disk, save)
+        core = self.replica.core
+        times, syncs = core.health.saves, save.entries or not core.persistence.has_saved_term
 
-    def _time_save(self, disk: DiskWriter, save: core_ready.Save) -> None:
-        began = time.monotonic()
-        disk.save(save)
-        if time.monotonic() > began + SLOW_DISK_S:
-            self._slow_saves = SLOW_SAVES
-        elif self._slow_saves and save.entries:  # other saves do not sync
-            self._slow_saves -= 1
+        def timed() -> float:
+            began = clock_s()
+            disk.save(save)
+            return clock_s() - began
+
+        took_s = self.strand.offload(timed, is_long=times.latest_ms > core.config.heartbeat_ms)
+        if syncs and save.snapshot is None:
+            times.add(int(clock_s() * 1000), int(took_s * 1000), sum([len(entry.data) for entry in save.entries]))
 
     def _settle(self, outcomes: list[tuple[int, object]]) -> None:
         """Wake those who wait."""
@@ -295,7 +283,7 @@ class ReadyLoop:
             wakeups.held = False
             wakeups.notify()
 
-    def _send(self, outgoing: list[tuple[int, Message]]) -> None:
+    def send(self, outgoing: list[tuple[int, Message]]) -> None:
         """Send the messages of a turn. Equal messages to several nodes are encoded once."""
         assert self.transport is not None
         transport = self.transport

@@ -16,10 +16,11 @@ from zlib import crc32
 
 from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.health_states import CATCHING_UP, HEALTHY
 from exdbsql.cluster.core.message_codec import from_wire
 from exdbsql.cluster.core.phases import HALTED
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
-from exdbsql.cluster.features import MemberLevels
+from exdbsql.cluster.features import HEALTH_REPORTS, MemberLevels
 from exdbsql.cluster.host.admission import Admission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import LEASE_MS, clock_s
@@ -28,7 +29,6 @@ from exdbsql.cluster.host.departure import Departure
 from exdbsql.cluster.host.exchange_worker import ExchangeWorker
 from exdbsql.cluster.host.first_level import FirstLevel
 from exdbsql.cluster.host.hosted_machine import HostedMachine
-from exdbsql.cluster.host.keep_alive import KeepAlive
 from exdbsql.cluster.host.leader_transfer import ContentionTransfer, ReachabilityTransfer
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.host.member_progress import MemberProgress
@@ -36,6 +36,7 @@ from exdbsql.cluster.host.peer_calls import PeerCalls
 from exdbsql.cluster.host.proposal_timeout import ProposalTimeout
 from exdbsql.cluster.host.proposals import CLOSE, Proposals
 from exdbsql.cluster.host.ready_loop import TICK_S, ReadyLoop
+from exdbsql.cluster.host.work_watch import WorkWatch
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
@@ -103,8 +104,8 @@ INCARNATION_BITS: Final = 62
 FIRST_COMMAND_S: Final = 3.0
 """Seconds after which a follower proposes the first command itself, because the leader may have none."""
 
-STATUS_TICKS: Final = 5
-"""The status that others read is renewed at events, and every so many ticks."""
+STATUS_S: Final = 0.1
+"""The status that others read is renewed at events, and at this interval."""
 
 
 class Runtime:
@@ -190,6 +191,7 @@ class Runtime:
         self.peer_calls = PeerCalls(self.send_control, self.send_bulk)
         bounds = params.window or ClusterWindow()
         self._disk_writer = None if disk is None else DiskWriter(disk, self.replica)
+        self._disk_folder = None if disk is None else marker_file.path.parent
         self.ready_loop = ReadyLoop(
             self.node_id, self.replica, self.proposals, marker_file, self, bounds, self._disk_writer
         )
@@ -210,7 +212,7 @@ class Runtime:
         self._on_change = on_change
         self._transport: TcpTransport | None = None
         self._finished: asyncio.Event = asyncio.Event()
-        self._ticks = 0
+        self._ticks, self._status_at = 0, 0.0
         self._first_due: int | None = None
         self._is_proposing_first = False
         self._is_passing_over = False
@@ -230,6 +232,8 @@ class Runtime:
             members=members,
             marker=marker,
             lease_ms=LEASE_MS,
+            leader_timeout_ms=self.params.election_timeout_ms,
+            stall_ms=self.params.stall_timeout_ms,
             lazy=True,
             hub_only=self.params.hub_only,
             debug=debug,
@@ -285,7 +289,7 @@ class Runtime:
         for warning in exposure_warnings(params):
             log.warning("node %d: %s", self.node_id, warning)
         ready_loop.transport = self._transport
-        keep_alive = KeepAlive(self.replica.core, self._machine, self._transport)
+        work_watch = WorkWatch(ready_loop, self._disk_folder)
         try:
             self._connect_to_peers()
             self.proposal_timeout.begin(loop.time())
@@ -296,7 +300,7 @@ class Runtime:
             await self._finished.wait()
         finally:
             ready_loop.ended = True
-            keep_alive.close()
+            work_watch.close()
             await strand.finish(self._end_all_waits)
             await self._transport.close()
             await strand.finish(self._close_disk)
@@ -344,10 +348,6 @@ class Runtime:
         self.ready_loop.ended = True
         self._finished.set()
 
-    def is_at_hand(self) -> bool:
-        """Whether no other thread holds the state machine's lock, or may take it for long."""
-        return not (self._machine.is_locked() or self._machine.strand.expects_long())
-
     # ---- what application threads ask ----
 
     def ask(self, propose: Callable[[], int], settle: Callable[[object], None]) -> None:
@@ -394,10 +394,12 @@ class Runtime:
             return
         loop = asyncio.get_running_loop()
         self.ready_loop.strand.call_later(TICK_S, self._tick)
+        self.replica.core.health.storage = self._machine.storage_state()
         self.replica.tick(int(clock_s() * 1000))
         self._ticks += 1
         self.ready_loop.wakeups.notify()
-        if self._ticks % STATUS_TICKS == 0:
+        if loop.time() >= self._status_at:
+            self._status_at = loop.time() + STATUS_S
             self._refresh()
             self.ready_loop.is_far = self._transport is not None and self._transport.round_trip_s() > FAR_S
             self.coordinator.settle_orphans()
@@ -449,10 +451,19 @@ class Runtime:
         self._why_no_leader = why_no_leader(status, self.silences)
         if self._why_no_leader and status.waiting_for and status.divergence is None:
             status = replace(status, waiting_for=f"{status.waiting_for}; {self._why_no_leader}")
+        self._follow_health(status)
         self.status = status
         if status.divergence is not None:
             self._machine.diverged()
         self._on_change()
+
+    def _follow_health(self, status: ReplicaStatus) -> None:
+        for node_id, state in status.health.items():
+            if state != self.status.health.get(node_id, HEALTHY) and self.node_id in (node_id, status.leader):
+                level = logging.INFO if state in (HEALTHY, CATCHING_UP) else logging.WARNING
+                log.log(level, "node %d is %s", node_id, state)
+        for node_id in status.lost:
+            self.apply_wait.give_up(node_id)
 
     def _compare_rank(self, status: ReplicaStatus) -> None:
         """Whoever has changed the configuration and started the node again waits for the new rank in vain."""
@@ -544,7 +555,8 @@ class Runtime:
         """Handle a newly connected peer."""
         log.debug("node %d: node %d is connected", self.node_id, node_id)
         assert self._transport is not None
-        self.replica.peer_connected(node_id, incarnation, self._transport.is_site(node_id))
+        reports_health = not self.levels.lacking(HEALTH_REPORTS, [node_id])
+        self.replica.peer_connected(node_id, incarnation, self._transport.is_site(node_id), reports_health)
         self.departure.tell(node_id)
         self.progress.peer_up(node_id)
         self.locks.service.peer_lost(node_id)  # it gets a new channel
@@ -631,7 +643,7 @@ class Runtime:
         for site in awaited & core.sites.ids:
             if self.replica.hasten(site, core.applied):
                 self.ready_loop.schedule_run()
-        self.apply_wait.wait(sorted(awaited), settle)
+        self.apply_wait.wait(sorted(awaited - core.health.lost()), settle)
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool:
         """Send over a bulk connection.

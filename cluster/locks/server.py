@@ -129,6 +129,10 @@ class LockServer:
         since = self._absent_since.setdefault(node_id, self.table.now)
         self._absent[node_id] = min(self.table.now + wait_s, since + RECONNECT_S + GRACE_S)
 
+    def is_absent(self, node_id: int) -> bool:
+        """Whether a node can still reclaim its locks."""
+        return node_id in self._absent
+
     def overdue(self) -> list[int]:
         """The absent nodes whose time has passed."""
         return [node_id for node_id, deadline in self._absent.items() if deadline <= self.table.now]

@@ -84,6 +84,10 @@ class LockService:
                 self.server.connect(peer)
         self.flush()
 
+    def may_hold_locks(self, node_id: int) -> bool:
+        """Whether a peer may have locks that this node's server has not revoked."""
+        return self.server is None or node_id in self._clients or self.server.is_absent(node_id)
+
     def _channel(self, peer: int, epoch: Epoch) -> Channel:
         return Channel(epoch, partial(self._host.transmit, peer))
 

@@ -3,7 +3,7 @@
 A :class:`Replica` owns no socket, clock, thread or random source. Its host calls `peer_connected`, `step`, `tick`,
 `submit` and similar methods as events occur. While `has_ready` is true, the host then takes a `ready()` and processes
 its fields in order. Messages are sent in one turn, and committed entries are applied in the next. All work between two
-`ready()` calls forms one group commit. Calls must not be concurrent.
+`ready()` calls forms one group commit. Only `while_working` may be called during another call.
 
 The replica sends proposals to the leader, and resends them after a leader change (R4). Barriers, stop requests and
 exchange verdicts are proposals too. applier.py applies the committed entries.
@@ -89,6 +89,10 @@ class Replica:
         if self.applier.has_hash():
             self.applier.check.tick(self.core)
 
+    def while_working(self, now_ms: int, has_progressed: bool) -> list[tuple[int, Message]]:
+        """Replace `tick` while the host waits for a save or an apply. Return the messages to send at once."""
+        return self.core.long_work.messages(now_ms, has_progressed)
+
     def step(self, sender: int, message: Message) -> None:
         """A message from a peer whose id the transport has verified.
 
@@ -105,11 +109,13 @@ class Replica:
             self.applier.check.receive(self.core, sender, message)
         self.core.step(sender, message)
 
-    def peer_connected(self, node_id: int, incarnation: int = 0, is_site: bool = False) -> None:
+    def peer_connected(
+        self, node_id: int, incarnation: int = 0, is_site: bool = False, reports_health: bool = True
+    ) -> None:
         """Messages to and from this node go through now (handshake done, both directions)."""
         self.has_ready = True
         self.applier.check.forget(node_id)
-        self.core.connected(node_id, incarnation, is_site)
+        self.core.connected(node_id, incarnation, is_site, reports_health)
         if self.config.hub_only and self.core.leader in (None, node_id):
             self._outbox.resend()
 

@@ -1,10 +1,11 @@
 """Computes a replica's status, including its rank totals and what it is waiting for. It modifies nothing."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Final
 
 from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.health_states import CATCHING_UP
 from exdbsql.cluster.core.phases import ASKING, ENDED, FOUNDED, IN_CLUSTER, NORMAL, WAITING
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import OutcomesDiffer
@@ -31,6 +32,8 @@ class ReplicaStatus:
         divergence: why the node must not serve its replicated tables, or None.
         unlinked: the members to which this node, a site, is not meant to connect.
         sites: the connected members that are sites.
+        health: the state of each present member (R19).
+        lost: the present members that nothing waits for.
     """
 
     node_id: int
@@ -57,6 +60,13 @@ class ReplicaStatus:
     divergence: OutcomesDiffer | None = None
     unlinked: frozenset[int] = frozenset()
     sites: frozenset[int] = frozenset()
+    health: Mapping[int, str] = field(default_factory=dict)
+    lost: frozenset[int] = frozenset()
+
+    @property
+    def awaited(self) -> frozenset[int]:
+        """The members for which other nodes may wait."""
+        return self.present - self.lost
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,6 +126,8 @@ def status_of(core: Core, caught_up: bool, may_propose: bool, divergence: Outcom
         divergence=divergence,
         unlinked=core.sites.unlinked(),
         sites=core.sites.ids,
+        health={member.node_id: core.health.state_of(member.node_id) for member in count.present},
+        lost=core.health.lost(),
     )
 
 
@@ -140,6 +152,8 @@ def _waiting_for(core: Core, caught_up: bool, may_propose: bool, count: QuorumCo
         return f"node {core.leader} to put this start of the node into the log"
     if unconfirmed := core.rollback.unconfirmed():
         return f"node {unconfirmed[0]} to record this start of the node"
+    if core.health.state_of(core.id) == CATCHING_UP:
+        return f"the rest of the log from node {core.leader}"
     return ""
 
 

@@ -2,7 +2,7 @@
 
 Everything that uses the replica enters through the strand: data from peers, timers and requests. In a loop without
 clients, that is a plain call. In a shared loop, the strand is a fiber. It leaves long work, such as a large commit or a
-slow disk, to a thread and waits. The loop serves clients meanwhile, and the node's other work queues behind it.
+save, to a thread and waits. The loop serves clients meanwhile, and the node's other work queues behind it.
 """
 
 import asyncio
@@ -40,12 +40,13 @@ class Strand:
         is_busy: in a shared loop, whether work has begun and not ended. Nothing else may use the replica then.
         expects_long: tells whether work may take longer than an election timeout.
         pulse: in a loop without clients, called at intervals during such work.
+        has_stepped: set whenever a piece of long work ends. The watcher of the strand clears it.
     """
 
     def __init__(self) -> None:
         self.fibers: Fibers | None = None
         self.wake: Callable[[], object] = lambda: None
-        self.is_busy = False
+        self.is_busy = self.has_stepped = False
         self.expects_long: Callable[[], bool] = bool
         self.pulse: Callable[[], None] = lambda: None
         self._queue: deque[tuple[Callable[..., object], tuple[Any, ...]]] = deque()
@@ -91,10 +92,15 @@ class Strand:
                 log.exception("internal error in the work of a node")
         self._fiber, self.is_busy = None, False
 
-    def offload(self, work: Callable[[], T]) -> T:
-        """Call a function that may take long. The strand's fiber waits for a thread to do it."""
+    def offload(self, work: Callable[[], T], *, is_long: bool = False) -> T:
+        """Call a function that may take long. The strand's fiber waits for a thread to do it.
+
+        A loop without clients uses the thread only for work that is known or expected to be long.
+        """
         is_fiber = getcurrent() is self._fiber
-        if not (is_fiber or (self.fibers is None and self.expects_long() and get_ident() in listener_threads)):
+        if not (
+            is_fiber or (self.fibers is None and (is_long or self.expects_long()) and get_ident() in listener_threads)
+        ):
             return work()
         if self._jobs is None:
             jobs = _Jobs()
@@ -106,7 +112,7 @@ class Strand:
             call.wait()
         else:
             self._pulse_until_done(call)
-        self._slice_ends = monotonic() + SLICE_S
+        self._slice_ends, self.has_stepped = monotonic() + SLICE_S, True
         result, error = cast("tuple[T, BaseException | None]", call.result)
         if error is not None:
             raise error
@@ -126,7 +132,7 @@ class Strand:
         """Let the loop run a turn if the strand has used up its slice."""
         if monotonic() > self._slice_ends and getcurrent() is self._fiber:
             sleep(0)
-            self._slice_ends = monotonic() + SLICE_S
+            self._slice_ends, self.has_stepped = monotonic() + SLICE_S, True
 
     async def finish(self, action: Callable[[], object]) -> None:
         """`run` an action and wait for its end."""
@@ -146,7 +152,7 @@ class Strand:
 
 
 def _serve(jobs: _Jobs) -> None:
-    """The strand's thread. It saves each commit on a slow disk, and an executor would add 30 calls to each."""
+    """The strand's thread. It saves each commit, and an executor would add 30 calls to each."""
     for work, call in iter(jobs.get, None):
         try:
             call.settle((work(), None))

@@ -8,6 +8,7 @@ from prometheus_client import PROCESS_COLLECTOR, CollectorRegistry, Metric, gene
 from prometheus_client.registry import Collector
 
 from exdbsql.backup.information import ScheduleStatus
+from exdbsql.cluster.core.health_states import HEALTHY, STATES
 from exdbsql.monitoring.status_types import ClusterStatus, ExchangeStatus, MemberStatus, Status, TableStatus
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
@@ -55,6 +56,8 @@ class _StatusCollector(Collector):
         add = self._add
         add("info", 1, "The database name and the version.", database=status.database, version=status.version)
         add("ready", status.ready, "Whether the node has caught up and can write.")
+        for state in STATES:
+            add("health", status.health == state, "Whether the node is in this state of health.", state=state)
         add("start_time_seconds", status.started_at, "When the database was opened, as Unix time.")
         add("memory_limit_bytes", status.memory_limit, "The memory limit for rows.")
         add("table_budget_bytes", status.table_budget, "The memory beyond which tables move to disk.")
@@ -103,6 +106,8 @@ class _StatusCollector(Collector):
         add("member_info", 1, "A member's address and version.", address=member.address, version=member.version or "")
         if member.state != "unlinked":
             add("member_up", member.state == "active", "Whether the member is active.")
+        if member.health is not None:
+            add("member_healthy", member.health == HEALTHY, "Whether the active member is healthy.")
         add("member_rank", member.rank, "The member's voting weight.")
         add("member_lag_entries", member.lag_entries, "Committed log entries that the member has not applied.")
         add("member_lag_seconds", member.lag_s, "The age of the oldest entry that the member has not applied.")

@@ -6,6 +6,7 @@ from exdbsql.monitoring.status_types import ClusterStatus
 
 STOPPING: Final = "stopping"
 MAX_LAG_S: Final = 10.0
+"""The limit for a node that its leader does not judge, such as a site."""
 
 _BY_STATE: Final = {
     "not listening": "joining",
@@ -16,8 +17,11 @@ _BY_STATE: Final = {
 }
 
 
-def why_not_ready(cluster: ClusterStatus | None, *, is_closed: bool, has_disk_failure: bool) -> str:
-    """The reason, or "" if the node has caught up and can write."""
+def why_not_ready(cluster: ClusterStatus | None, *, is_closed: bool, has_disk_failure: bool, sickness: str = "") -> str:
+    """The reason, or "" if the node has caught up and can write.
+
+    `sickness` is the state of health of a node that clients should avoid.
+    """
     if has_disk_failure:
         return "disk failure"
     if is_closed:
@@ -28,5 +32,7 @@ def why_not_ready(cluster: ClusterStatus | None, *, is_closed: bool, has_disk_fa
         return _BY_STATE.get(cluster.state, cluster.state)
     if not cluster.quorum.has_quorum:
         return "no quorum"
+    if sickness:
+        return sickness
     is_behind = any(member.is_self and (member.lag_s or 0) > MAX_LAG_S for member in cluster.members)
     return "catching up" if is_behind else ""

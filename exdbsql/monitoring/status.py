@@ -31,6 +31,7 @@ from exdbsql.monitoring.status_types import (
     Status,
     TableStatus,
 )
+from exdbsql.replication.storage_health import storage_state
 from exdbsql.schema.base.stored_names import split_name
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey
 
@@ -73,12 +74,19 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
     """The status as the role `user` may see it. With ``tables=False``, the list of tables stays empty."""
     statistics, access = database.statistics, database.engine.dictionary.access
     cluster, role = None, "standalone"
+    health, wants_clients = storage_state(database.engine), True
     if database.replication is not None:
         node = database.replication.node
         cluster, role = cluster_status(node), "detached" if node.is_detached else node.status().role
+        health, wants_clients = node.health(), node.wants_clients()
     states = Counter(session.state for session in database.sessions())
     has_disk_failure = database.storage is not None and database.storage.is_failing
-    reason = why_not_ready(cluster, is_closed=database.is_closed, has_disk_failure=has_disk_failure)
+    reason = why_not_ready(
+        cluster,
+        is_closed=database.is_closed,
+        has_disk_failure=has_disk_failure,
+        sickness="" if wants_clients else health,
+    )
     backup = database.backups.schedule
     exchanges = tuple(chain(*statistics.exchanges.values()))
     if not access.is_superuser(user):
@@ -92,6 +100,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         role=role,
         ready=not reason,
         why_not_ready=reason,
+        health=health,
         backup=backup,
         exchanges=exchanges,
         durable=database.storage is not None,
@@ -188,10 +197,12 @@ def _disk(disk: Disk) -> DiskStatus | None:
 def cluster_status(node: ClusterNode) -> ClusterStatus:
     """The cluster as a node sees it."""
     report, state, info = node.quorum_report(), node.cluster_state(), node.info()
+    health = {**node.status().health, node.node_id: node.health()}
     members = tuple(
         MemberStatus(
             *(one.node_id, one.addr, one.qrank, one.state, one.is_leader, one.is_self, one.counts, one.silent_s),
             *node.progress_of(one.node_id),
+            health.get(one.node_id) if one.state == "active" else None,
         )
         for one in report.members
     )

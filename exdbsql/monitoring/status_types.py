@@ -14,6 +14,7 @@ class MemberStatus:
         silent_s: how long a connected member has not answered.
         applied: the last log position that it is known to have applied.
         lag_entries, lag_s: the number of committed entries after that position, and the age of the oldest.
+        health: the state of an active member, such as "healthy" or "stalled".
     """
 
     node_id: int
@@ -28,6 +29,7 @@ class MemberStatus:
     applied: int | None
     lag_entries: int | None
     lag_s: float | None
+    health: str | None = None
 
 
 @lazy_dataclass(frozen=True)
@@ -179,6 +181,7 @@ class Status:
         role: "standalone", "detached" or the Raft role, such as "leader" or "follower".
         ready: whether it has caught up and can write.
         why_not_ready: the reason, such as "no quorum", or "".
+        health: the node's state of health.
         backup: the scheduled backups, if configured. Only superusers see the file name and the error.
         slow_statements: the most recent ones, newest first.
         exchanges: the scheduled exchanges.
@@ -206,3 +209,4 @@ class Status:
     table_budget: int | None = None
     disk: DiskStatus | None = None
     discarded_files: tuple[str, ...] = ()
+    health: str = "healthy"

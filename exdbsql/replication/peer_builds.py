@@ -2,7 +2,7 @@
 
 The origin polls each active member with peer calls, outside the log. A member that does not know the rehearsal receives
 its plan and runs it in a thread. It then follows the commits until the entry claims the builds. The origin proposes the
-entry when all members that answer are ready. Sites take no part, because their links may be slow.
+entry when all members that answer are ready. Lost members (R19) take no part. Nor do sites, whose links may be slow.
 
 Nothing here can change an outcome. A node that misses the rehearsal builds when it applies the entry.
 """
@@ -173,11 +173,11 @@ class Announcement:
     def poll(self) -> list[tuple[int, int, int]]:
         """Ask the members without waiting. Return the node id, rows done and total of each that is still awaited."""
         awaited, self._polled = [], monotonic()
-        for report in self._node.quorum_report().members:
-            if not report.is_self and report.state == "active" and report.node_id not in self._node.status().sites:
-                member = self._members.setdefault(report.node_id, _Member())
-                if self._is_awaited(report.node_id, member):
-                    awaited.append((report.node_id, *(member.state or (False, 0, 0))[1:]))
+        status = self._node.status()
+        for node_id in sorted(status.awaited - status.sites - {status.node_id}):
+            member = self._members.setdefault(node_id, _Member())
+            if self._is_awaited(node_id, member):
+                awaited.append((node_id, *(member.state or (False, 0, 0))[1:]))
         return awaited
 
     def _is_awaited(self, node_id: int, member: _Member) -> bool:

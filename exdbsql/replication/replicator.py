@@ -234,12 +234,16 @@ class Replication:
         """Whether the node has caught up with its cluster since it started or began to attach."""
         return self._is_member
 
-    def is_standby(self) -> bool:
-        """Whether the node cannot commit to its cluster. A short election does not count, because commits wait for it.
+    def can_commit(self) -> bool:
+        """Whether the node can commit to its cluster. A short election does not matter, because commits wait for it."""
+        return self._detachment is None and self._is_member and bool(self.node.can_commit())
 
-        PostgreSQL's clients skip a standby when they look for a primary. Node-local tables stay writable (R9).
+    def is_standby(self) -> bool:
+        """Whether PostgreSQL's clients should skip this node when they look for a primary.
+
+        Node-local tables stay writable (R9).
         """
-        return self._detachment is not None or not (self._is_member and self.node.can_commit())
+        return not (self.can_commit() and self.node.wants_clients())
 
     def wait_ready(self) -> None:
         """Wait until the node first becomes a synchronised member of a quorum.
@@ -391,7 +395,7 @@ class Replication:
             return False
         if any(store.kind is not REPLICATED and transaction.is_shared(store) for store in transaction.by_table):
             return True
-        if not (self.is_ready and self.is_standby()):
+        if not self.is_ready or self.can_commit():
             return False
         self.node.reads.begin(by_lease=False).wait()  # until the node has a leader again or is cut off
         return bool(self.node.reads.is_cut_off)

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from exdbsql.replication.replicator import Replication
 
 OFFLINE_S: Final = 1.0
-"""The leader aborts the IDs of a node that has been offline for so long."""
+"""The leader aborts the IDs of a node that has been offline or lost for so long."""
 FIRST_SWEEP: Final = 10_000
 """The update counts are swept when they exceed this number, and then whenever they have doubled."""
 _POLL_S: Final = 0.05
@@ -57,7 +57,7 @@ class SystemKeeper:
 
     def _can_submit(self) -> bool:
         replication = self._replication
-        return replication is None or (not replication.is_standby() and replication.node.feature_level >= SYSTEM_ROWS)
+        return replication is None or (replication.can_commit() and replication.node.feature_level >= SYSTEM_ROWS)
 
     def _submit(self, *command: Any) -> None:
         if self._replication is None:
@@ -100,8 +100,8 @@ class SystemKeeper:
         if self._replication is None:  # The database may come from the backup of a cluster.
             return others
         node, now = self._replication.node, monotonic()
-        is_leader = others and node.cluster_state().leader == node.node_id
-        offline = others - {one.node_id for one in node.active_nodes()} if is_leader else ()
+        status = node.status()
+        offline = others - status.awaited if status.leader == node.node_id else ()
         since = self._offline_since = {one: self._offline_since.get(one, now) for one in offline}
         return {one for one, time in since.items() if now - time >= OFFLINE_S}
 

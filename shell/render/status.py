@@ -83,7 +83,9 @@ def _counter(name: str, status: Document, previous: Document | None) -> str:
 
 
 def _member(member: Document) -> Document:
+    health = member.get("health") or "healthy"
     notes = {
+        health: health != "healthy",
         "leader": member["is_leader"],
         "this node": member["is_self"],
         "rank not counted": member["state"] == "active" and not member["counts"],

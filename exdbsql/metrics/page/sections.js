@@ -93,8 +93,9 @@ function memberRow(member) {
   ]);
 }
 
-function memberState({ state, silent_s, counts }) {
+function memberState({ state, silent_s, counts, health }) {
   if (state !== "active") return badge(state === "offline" ? "bad" : "", capitalized(state));
+  if (health && health !== "healthy") return badge("bad", capitalized(health));
   if (silent_s) return badge("warn", `Silent for ${duration(silent_s)}`);
   return counts ? badge("good", "Active") : badge("warn", "Active, not counted");
 }

@@ -15,6 +15,7 @@ from replicas import cluster_of
 from exdbsql.cluster.core import messages as msg
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.entries import CONFIG, MEETING, VERDICT, Entry, Proposal
+from exdbsql.cluster.core.health_states import STATES
 from exdbsql.cluster.core.message_codec import configuration_to_wire, from_wire, to_wire
 from exdbsql.cluster.replica.agreements import exit_of
 from exdbsql.cluster.replica.replica import Replica
@@ -58,6 +59,8 @@ class Nonsense:
             return tuple(self.number("cluster") for _ in range(rng.randrange(3)))
         if hint == tuple[msg.Watermark, ...]:
             return tuple(msg.Watermark(*map(self.number, msg.Watermark._fields)) for _ in range(rng.randrange(3)))
+        if hint == tuple[msg.Judgement, ...]:
+            return (msg.Judgement(self.number("node_id"), rng.choice(STATES), rng.random() < 0.5, rng.random() < 0.5),)
         if hint == tuple[Entry, ...]:
             return tuple(self.entry() for _ in range(rng.randrange(3)))
         assert hint == tuple[Proposal, ...], hint
@@ -118,7 +121,7 @@ class Nonsense:
 @pytest.mark.parametrize("seed", range(15))
 def test_nonsense_ends_nobody(seed: int) -> None:
     rng = Random(seed)
-    cluster = cluster_of(1, 1, 1)
+    cluster = cluster_of(1, 1, 1, stall_ms=3000)
     replica = cluster.nodes[seed % 3]
     nonsense = Nonsense(rng, replica)
     now = cluster.now

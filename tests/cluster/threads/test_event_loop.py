@@ -310,9 +310,8 @@ def test_commits_need_no_ticks(tmp_path, cluster, monkeypatch, has_epoll):
         _commit_everywhere(made)
 
 
-def test_a_slow_disk_is_written_outside_of_the_loop(tmp_path, monkeypatch):
+def test_the_disk_is_written_outside_of_the_loop(tmp_path, monkeypatch):
     save, threads = FileDisk.save, set()
-    monkeypatch.setattr("exdbsql.cluster.host.ready_loop.SLOW_DISK_S", -1.0)
     with host_clusters.cluster(tmp_path, start=False, shared=True) as made:
         disks = [made.start(node_id, disk=FileDisk(tmp_path / f"disk{node_id}")).disk for node_id in range(3)]
         made.ready()

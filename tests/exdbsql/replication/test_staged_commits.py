@@ -10,8 +10,8 @@ from functools import partial
 import pytest
 
 from exdbsql import EARLY_DATA_SEND
-from exdbsql.cluster.host.keep_alive import KeepAlive
 from exdbsql.cluster.host.node import ClusterNode
+from exdbsql.cluster.host.work_watch import WorkWatch
 from exdbsql.cluster.replica.replica import ReplicaConfig
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.placement import settings
@@ -202,13 +202,13 @@ def test_a_long_apply_keeps_the_leader_and_the_locks(made, monkeypatch, stalls_l
     leader, holders = made.node(0).status().leader, [made.connect(one) for one in range(3)]
     for number, holder in enumerate(holders):
         holder.execute(f"SELECT pg_advisory_lock({number})")
-    terms, resume, pulse = set(), threading.Event(), KeepAlive.pulse
+    terms, resume, pulse = set(), threading.Event(), WorkWatch.pulse
 
-    def counting(keep_alive):
-        pulse(keep_alive)
-        if keep_alive._pulses:
-            terms.add(keep_alive._core.term)
-        if keep_alive._pulses > 25:  # two election timeouts
+    def counting(watch):
+        pulse(watch)
+        if watch._pulses:
+            terms.add(watch._ready_loop.replica.core.term)
+        if watch._pulses > 35:  # longer than an election timeout
             terms.update(made.node(one).status().term for one in range(3))
             resume.set()
 

@@ -1,7 +1,5 @@
 """The messages of a leader whose state machine holds up its replica."""
 
-from exdbsql.cluster.host.keep_alive import withheld_commits
-
 from ..replicas import cluster_of
 
 
@@ -16,4 +14,4 @@ def test_a_node_that_needs_a_snapshot_gets_no_entries():
     core.leading.flush()
     following.sent_commit = core.commit - 1
     assert joining.transfer is not None
-    assert [node_id for node_id, _ in withheld_commits(core)] == [follower]
+    assert [node_id for node_id, m in core.long_work.messages(cluster.now, True) if hasattr(m, "entries")] == [follower]

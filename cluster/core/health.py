@@ -1,0 +1,148 @@
+"""A node's one state of health, and its view of the other members (R19).
+
+Each follower reports its own condition to the leader. The leader replies with its judgements (judge.py). Health decides
+who leads, holds locks and is waited for. It never changes a quorum.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.cluster.core.health_states import HEALTHY, STALLED, STATES
+from exdbsql.cluster.core.judge import Judge
+from exdbsql.cluster.core.messages import HealthReport, Judgement
+from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER
+from exdbsql.cluster.core.ready import HealthChanged
+from exdbsql.cluster.core.save_times import SaveTimes
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.core.raft import Core
+
+REPORT_MS: Final = 250
+"""The interval between a follower's reports."""
+
+TRUST_MS: Final = 1500
+"""The leader's reply is trusted for so long after the report. Revoked advisory locks stay unavailable for longer."""
+
+
+class Health:
+    """The health that one node knows. Any thread may call the methods under "Questions".
+
+    Attributes:
+        storage: HEALTHY, FULL or DAMAGED. The host sets it.
+        peers: the connected nodes that understand a HealthReport.
+        reports: the latest report of each follower, or of the leader.
+        judgements: those of the latest leader, for the members that are not healthy. The dict is never modified.
+        progressed_ms: the host's time of the last tick, or of the last progress of the work that prevents ticks.
+        is_in_doubt: this node may have lost its locks without knowing it.
+    """
+
+    def __init__(self, core: Core) -> None:
+        self.core = core
+        self.storage = HEALTHY
+        self.peers: set[int] = set()
+        self.reports: dict[int, HealthReport] = {}
+        self.judgements: dict[int, Judgement] = {}
+        self.progressed_ms = -1
+        self.is_in_doubt = False
+        self.saves = SaveTimes()
+        self.judge = Judge(core)
+        self._reported_state = ""
+        self._report_at_ms = self._answered_ms = 0
+
+    # Questions
+
+    def state_of(self, node_id: int) -> str:
+        """The state of a connected member, or of this node at its last tick."""
+        judgement = self.judgements.get(node_id)
+        judged = HEALTHY if judgement is None else judgement.state
+        return max(judged, self.storage, key=STATES.index) if node_id == self.core.id else judged
+
+    def is_stalled(self, now_ms: int) -> bool:
+        """Whether this node has made no progress for too long. A disk that is always slow gets more time."""
+        limit_ms = self.core.config.stall_ms
+        return limit_ms > 0 and 0 <= self.progressed_ms < now_ms - limit_ms - 2 * self.saves.fastest_ms
+
+    def is_excluded(self, node_id: int) -> bool:
+        """Whether a member is sick, and the others are a quorum without it. It gets no lease and no locks."""
+        judgement = self.judgements.get(node_id)
+        return judgement is not None and judgement.is_excluded
+
+    def lost(self) -> frozenset[int]:
+        """The excluded members whose leases have expired and whose locks are revoked. Nothing waits for them."""
+        return frozenset(one.node_id for one in self.judgements.values() if one.is_lost)
+
+    # Events
+
+    def on_connection_change(self, node_id: int, reports_health: bool) -> None:
+        """Forget a peer's report, because it may have restarted."""
+        (self.peers.add if reports_health and self.core.config.stall_ms else self.peers.discard)(node_id)
+        self.reports.pop(node_id, None)
+        self.judge.on_connection_change(node_id)
+        self._reported_state = ""
+
+    def on_leader_change(self) -> None:
+        """A new leader keeps the last report of its predecessor, which may have stalled."""
+        c = self.core
+        self._reported_state, self._answered_ms = "", c.clock_ms
+        if c.leader not in (None, c.id):
+            self.reports.clear()
+            if c.leader not in self.peers:
+                self.adopt({})
+
+    def tick(self) -> None:
+        """Judge the members as their leader, or report to the leader."""
+        c = self.core
+        if c.config.stall_ms == 0 or c.phase not in IN_CLUSTER:
+            return
+        self.saves.expire(c.clock_ms)
+        if c.role == LEADER:
+            self.judge.tick()
+        elif c.leader in self.peers:
+            is_due = c.clock_ms >= self._report_at_ms and not c.config.hub_only
+            if is_due or self.storage != self._reported_state:
+                self._report_at_ms = c.clock_ms + REPORT_MS
+                c.send(c.leader, self.report_for(c.leader, self.storage))
+        self.is_in_doubt = not self._is_in_touch()
+
+    def _is_in_touch(self) -> bool:
+        """Heartbeats alone prove too little, because a slow link can deliver them long after an exclusion."""
+        c = self.core
+        if c.config.hub_only:
+            return True
+        if c.role == LEADER:
+            return c.rule.is_quorum(c.configuration, c.leading.answering())
+        is_answered = c.leader not in self.peers or c.clock_ms <= self._answered_ms + TRUST_MS
+        return is_answered and c.now <= c.heard_leader_ms + 2 * c.config.election_ms and not self.is_excluded(c.id)
+
+    def report_for(self, node_id: int, state: str) -> HealthReport:
+        """The report of this node for its leader or for one of its followers."""
+        c, asked = self.core, self.reports.get(node_id)
+        self._reported_state = state
+        own = c.cluster, c.term, state, self.saves.fastest_ms, self.saves.latest_ms
+        if c.role != LEADER:
+            return HealthReport(*own, c.clock_ms, ())
+        return HealthReport(*own, -1 if asked is None else asked.asked_ms, tuple(self.judgements.values()))
+
+    def on_report(self, sender: int, m: HealthReport) -> None:
+        c = self.core
+        if m.term != c.term or not {m.state, *(one.state for one in m.judgements)}.issubset(STATES):
+            return
+        if c.role == LEADER:
+            self.reports[sender] = m
+            c.send(sender, self.report_for(sender, self.storage))
+        elif sender == c.leader:
+            self.reports[sender] = m
+            self._answered_ms = max(self._answered_ms, m.asked_ms)
+            self.adopt({one.node_id: one for one in m.judgements})
+            if m.state == STALLED:
+                c.lose_leader()
+
+    def adopt(self, judgements: dict[int, Judgement]) -> None:
+        """Replace the judgements. A leader passes a change on."""
+        c = self.core
+        if judgements != self.judgements:
+            self.judgements = judgements
+            c.events.append(HealthChanged())
+            for node_id in sorted(self.peers.intersection(c.leading.progress)):
+                c.send(node_id, self.report_for(node_id, self.storage))

@@ -1,0 +1,165 @@
+"""The leader's judgement of the members' health (R19).
+
+A sick node may be unable to report itself, so the leader also looks at acknowledgements. Lag is measured against the
+commit index, and the speed of a disk against those of a quorum. If all nodes are slow, none is therefore sick.
+Sites have their own rules (sites.py).
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.cluster.core.health_states import CATCHING_UP, DAMAGED, HEALTHY, KEEPING_UP, SLOW, STALLED, STATES
+from exdbsql.cluster.core.messages import Judgement
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.core.raft import Core
+
+SAMPLE_MS: Final = 100
+"""The interval between the samples of the commit index."""
+
+CAUGHT_UP_MS: Final = 1000
+"""A node that returns has caught up when it has all commits of this age."""
+
+PROBATION_MS: Final = 2000
+"""A node that fell sick stays excluded until it has been well for so long."""
+
+SLOWER_FACTOR: Final = 4
+SLOWER_MS: Final = 10
+"""A disk is *slower* if each save takes this long, and `SLOWER_FACTOR` times as long as on a quorum of other nodes."""
+
+SLOW_SHARE: Final = 12
+"""A slower disk makes its node SLOW if each save takes this fraction of `stall_ms`."""
+
+TRANSFER_MS: Final = 2000
+"""The interval between a sick leader's attempts to hand over. It takes no proposals during an attempt."""
+
+
+class Judge:
+    """Judges the connected members while this node leads.
+
+    Attributes:
+        may_hold_locks: tells whether the lock server still honours locks of a node. The host sets it.
+    """
+
+    def __init__(self, core: Core) -> None:
+        self.core = core
+        self.may_hold_locks: Callable[[int], bool] = lambda node_id: False
+        self._commits: deque[int] = deque(maxlen=2 * core.config.stall_ms // SAMPLE_MS + 1)
+        self._sample_at = self._transfer_at_ms = 0
+        self._returning: set[int] = set()
+        """The nodes that have not caught up since they connected."""
+        self._slower: set[int] = set()
+        self._probation_ends: dict[int, int] = {}
+        self._unlocked_at: dict[int, int] = {}
+        """For each excluded node without locks, a log index at or after their revocation."""
+
+    def start(self) -> None:
+        """Begin a term. Excluded nodes stay so until this leader has had time to measure them."""
+        c = self.core
+        if c.config.stall_ms:
+            self._commits.clear()
+            self._unlocked_at.clear()
+            self._returning.clear()
+            self._probation_ends = dict.fromkeys(c.health.judgements, c.now + PROBATION_MS)
+            self._judge()
+
+    def on_connection_change(self, node_id: int) -> None:
+        """A node that connects needs no probation, so that a restart is quick."""
+        self._returning.add(node_id)
+        self._probation_ends.pop(node_id, None)
+
+    def is_fit(self, node_id: int) -> bool:
+        """Whether a member should lead or hold a lease. Each commit waits for the disk of such a node."""
+        return node_id not in self._slower and node_id not in self.core.health.judgements
+
+    def tick(self) -> None:
+        """Renew the judgements, and hand over if another voter is fit and this one is not."""
+        c = self.core
+        if c.now >= self._sample_at:
+            self._sample_at = c.now + SAMPLE_MS
+            self._commits.append(c.commit)
+        elif not self._returning.intersection(c.present):
+            return
+        self._judge()
+        if not self.is_fit(c.id) and c.leading.accepts() and c.clock_ms >= self._transfer_at_ms:
+            fit = [one for one in c.leading.successors() if self.is_fit(one) and self._has_reported(one)]
+            if fit:
+                self._transfer_at_ms = c.clock_ms + TRANSFER_MS
+                c.leading.hand_over(fit[0])
+
+    def _has_reported(self, node_id: int) -> bool:
+        """Without this test, nodes that are all sick would pass the leadership around."""
+        health = self.core.health
+        return node_id in health.reports or node_id not in health.peers
+
+    def _judge(self) -> None:
+        c = self.core
+        followers = c.configuration.ids().intersection(c.present, c.leading.progress) - c.sites.ids
+        self._returning -= c.sites.ids
+        states = {c.id: c.health.storage} | {node_id: self._condition(node_id) for node_id in sorted(followers)}
+        self._compare_disks(states)
+        judgements, remaining = {}, set(states)
+        for node_id, state in sorted(states.items(), key=lambda item: -STATES.index(item[1])):
+            is_spare = node_id != c.id and self._is_barred(node_id, state)
+            if is_spare and c.rule.is_quorum(c.configuration, remaining - {node_id}):
+                remaining.remove(node_id)
+                shown = c.health.state_of(node_id) if state in KEEPING_UP else state
+                judgements[node_id] = Judgement(node_id, shown, True, self._is_lost(node_id))
+            elif state != HEALTHY:
+                judgements[node_id] = Judgement(node_id, state, False, False)
+        for node_id in self._unlocked_at.keys() - (states.keys() - remaining):
+            del self._unlocked_at[node_id]
+        c.health.adopt(judgements)
+
+    def _condition(self, node_id: int) -> str:
+        """The state of a follower by its acknowledgements and its own report."""
+        c = self.core
+        progress, report = c.leading.progress[node_id], c.health.reports.get(node_id)
+        if c.now > progress.heard_ms + c.config.stall_ms:
+            return STALLED
+        if node_id in self._returning or c.health.is_excluded(node_id):
+            is_behind = progress.match < self._commit_of_age(CAUGHT_UP_MS)
+        else:  # A node that cannot be told of its exclusion would go on trusting its advisory locks.
+            is_behind = node_id in c.health.peers and progress.match < self._commit_of_age(2 * c.config.stall_ms)
+        if progress.match and not is_behind:
+            self._returning.discard(node_id)
+        reported = HEALTHY if report is None else report.state
+        return max(reported, CATCHING_UP if is_behind else HEALTHY, key=STATES.index)
+
+    def _commit_of_age(self, age_ms: int) -> int:
+        steps = age_ms // SAMPLE_MS
+        return self._commits[-1 - steps] if steps < len(self._commits) else 0
+
+    def _compare_disks(self, states: dict[int, str]) -> None:
+        """Find the slower disks, and put SLOW into `states`. The others' latest saves show if all slow down at once."""
+        c = self.core
+        times = {i: (m.fastest_save_ms, m.latest_save_ms) for i, m in c.health.reports.items() if i in states}
+        times[c.id] = c.health.saves.fastest_ms, c.health.saves.latest_ms
+        self._slower.clear()
+        for node_id, (fastest_ms, _) in times.items():
+            if fastest_ms < SLOWER_MS:
+                continue
+            faster = {i for i, (_, ms) in times.items() if SLOWER_FACTOR * ms < fastest_ms and states[i] in KEEPING_UP}
+            if c.rule.is_quorum(c.configuration, faster):
+                self._slower.add(node_id)
+                if SLOW_SHARE * fastest_ms >= c.config.stall_ms and states[node_id] not in (STALLED, DAMAGED):
+                    states[node_id] = SLOW
+
+    def _is_barred(self, node_id: int, state: str) -> bool:
+        """Whether a follower is sick or on probation."""
+        c = self.core
+        if state in KEEPING_UP:
+            return c.health.is_excluded(node_id) and c.now < self._probation_ends.get(node_id, 0)
+        if node_id not in self._returning:
+            self._probation_ends[node_id] = c.now + PROBATION_MS
+        return True
+
+    def _is_lost(self, node_id: int) -> bool:
+        c = self.core
+        if node_id in c.grants.holders or self.may_hold_locks(node_id):
+            self._unlocked_at.pop(node_id, None)
+            return False
+        return self._unlocked_at.setdefault(node_id, c.log.last_index) <= c.commit
