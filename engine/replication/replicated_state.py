@@ -140,9 +140,11 @@ def _row_chunks(
     if not max_bytes or len(chunk) <= max_bytes or len(rows) == 1:
         yield chunk
         return
-    middle = len(rows) // 2
-    for half in (slice(middle), slice(middle, None)):
-        yield from _row_chunks(table_id, None if keys is None else keys[half], rows[half], max_bytes, by_column)
+    count = max(min(len(rows) * max_bytes // len(chunk), (len(rows) + 1) // 2), 1)  # Halving would repack a large row.
+    del chunk, content
+    for start in range(0, len(rows), count):
+        some = slice(start, start + count)
+        yield from _row_chunks(table_id, None if keys is None else keys[some], rows[some], max_bytes, by_column)
 
 
 def _claim_chunks(floor: int, claims: list[Claim]) -> Iterator[bytes]:

@@ -21,6 +21,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any, Final, Protocol
 
+from exdbsql.cluster.features import STAGED_COMMITS
 from exdbsql.cluster.state_machine import Part
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -28,6 +29,7 @@ from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.moved_rows import with_origins_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, key_from_wire, rows_by_key
+from exdbsql.replication import large_rows
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
 from exdbsql.schema.model.table import TableKind
@@ -79,7 +81,15 @@ class Sending(Protocol):
 class Sender(Protocol):
     """Puts commands into the log without waiting."""
 
+    @property
+    def feature_level(self) -> int: ...
+
     def send_ahead(self, command: bytes) -> Sending: ...
+
+
+def is_long(sender: Sender, part: bytes) -> bool:
+    """Whether a part should be left to its commit, whose stage divides it."""
+    return len(part) > large_rows.LONG_BYTES and sender.feature_level >= STAGED_COMMITS
 
 
 @dataclass(slots=True)
@@ -134,10 +144,10 @@ class SentAhead:
     rest: tuple[list[Any], bytes] | None = None
 
     def arrived(self) -> bool:
-        """Wait until all parts came out of the log; whether they did."""
+        """Wait until all parts came out of the log; whether there are any, and all did."""
         for sending in self.sendings:
             sending.wait()
-        return not any(isinstance(sending.result, Exception) for sending in self.sendings)
+        return bool(self.sendings) and not any(isinstance(sending.result, Exception) for sending in self.sendings)
 
     def command(self, token: bytes, write_set: WriteSet) -> list[Any]:
         """The commit, with what the parts do not say."""
@@ -201,6 +211,9 @@ class EarlyData:
             some = dict(new[done : done + sent.rows_per_part])
             done += len(some)
             data = codec.pack([table_id, list(some), list(some.values())])
+            if is_long(self._sender, data):
+                sent.data_bytes = SENT_BYTES
+                return
             if len(sent.sendings) >= WAITING_PARTS:
                 sent.sendings[-WAITING_PARTS].wait()
             sent.sendings.append(self._sender.send_ahead(codec.pack([PART, sent.token, data])))

@@ -12,6 +12,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.progress import INTERVAL_S, log
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
+from exdbsql.replication.large_rows import Joiner
 from exdbsql.replication.stages import Stages
 from exdbsql.schema.base.decimal_context import in_own_context
 
@@ -29,6 +30,7 @@ class IncomingState:
         self.stages, self._is_local = Stages(engine), is_local
         self.records: list[bytes] = []
         self.tables = SnapshotImport(engine)
+        self._joiner = Joiner()
         self._size, self._logged_at = 0, monotonic()
 
     @classmethod
@@ -41,22 +43,23 @@ class IncomingState:
             state.add(chunk)
         return state
 
-    def add(self, chunk: bytes) -> None:
-        """Take the next chunk. Raises ProtocolError if it is invalid."""
+    def add(self, piece: bytes) -> None:
+        """Take the next chunk, or a piece of it. Raises ProtocolError if it is invalid."""
+        if (chunk := self._joiner.add(piece)) is None:
+            return
         if self.tables.is_complete:
             self.stages.add_chunk(chunk, is_local=self._is_local)
-        elif self.tables.has_begun or is_head(chunk):
+        elif is_head(chunk):  # The definitions may need a deep stack.
+            with_room(partial(self.tables.add, chunk))
+        elif self.tables.has_begun:
             self.tables.add(chunk)
         else:
             self.records.append(chunk)
 
     @in_own_context
     def append(self, chunk: bytes, /) -> None:
-        """Call `add` from any thread, and log the progress. The definitions may need a deep stack."""
-        if is_head(chunk):
-            with_room(partial(self.add, chunk))
-        else:
-            self.add(chunk)
+        """Call `add` from any thread, and log the progress."""
+        self.add(chunk)
         self._size += len(chunk)
         if monotonic() >= self._logged_at + INTERVAL_S:
             self._logged_at = monotonic()

@@ -140,7 +140,7 @@ def send_values(sender: early_data.Sender, builds: Builds, resolved: ResolvedDdl
     for change in resolved.tables:
         chunks = chunks_of(change)
         for number, chunk in enumerate(chunks):
-            if (size := size + len(chunk)) > early_data.SENT_BYTES:
+            if (size := size + len(chunk)) > early_data.SENT_BYTES or early_data.is_long(sender, chunk):
                 break
             if not sendings:
                 builds.on_close.append(partial(sender.send_ahead, pack([early_data.DROP, builds.key])))

@@ -46,7 +46,7 @@ from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
-from exdbsql.replication import commit_ids, early_data
+from exdbsql.replication import commit_ids, early_data, large_rows
 from exdbsql.replication.detachment import Detachment, KeptTables
 from exdbsql.replication.discarded_rows import DiscardedRows, saved_scripts
 from exdbsql.replication.in_doubt_reads import reads_to_wire
@@ -453,6 +453,8 @@ class Replication:
                     ahead = self._load_spilled(transaction, rows, ahead)
                 prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
                 command = self._command_of(token, prepared, transaction, ahead)
+            if len(command) > large_rows.ROW_LIMIT:
+                large_rows.check_commit(prepared)
             if sent is not None:
                 command = with_notifications(sent, command)
             if prepared.local_reads and self.node.feature_level >= STORED_READS:

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.early_data import Sending
+from exdbsql.replication.large_rows import ROW_PIECES, check_rows, in_pieces
 from exdbsql.replication.staged_rows import PART_BYTES, OutgoingRows
 from exdbsql.replication.stages import DISCARD, JOIN, PART, discarded_conflict, staging_command
 from exdbsql.replication.state_machine import ReplicatedStateMachine
@@ -51,7 +52,10 @@ class StageSender:
             give_way()
 
         def send() -> None:
-            rows.stage = self._send(token, rows.parts(), check)
+            for writes in rows.tables.values():
+                check_rows(writes)
+            parts = in_pieces(rows.parts()) if self.node.feature_level >= ROW_PIECES else rows.parts()
+            rows.stage = self._send(token, parts, check)
 
         if (locker := transaction.given_values.locker) is None:
             send()

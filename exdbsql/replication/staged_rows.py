@@ -10,6 +10,7 @@ A node decodes parts as they arrive. The result is a cache, which it makes again
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from typing import Any, Final
 
 from exdbsql.engine.database import Database as Engine
@@ -24,6 +25,7 @@ from exdbsql.engine.txn.moved_rows import MovingWrites
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import Staged, TableWrites, WriteSet
+from exdbsql.replication.large_rows import Joiner
 from exdbsql.replication.stages import Stage
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
@@ -117,7 +119,9 @@ class IncomingRows:
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
         self._decoded = 0
-        self._dictionary = Dictionary()
+        self._joiner = Joiner()
+        self._undecoded: bytes | None = None
+        self._dictionary: Dictionary | None = None
         self._stand_ins: dict[int, TableStore] = {}
         self._writes: dict[int, SpilledWrites | dict[Key, Row | None]] = {}
 
@@ -133,15 +137,20 @@ class IncomingRows:
 
     def _decode_to(self, stage: Stage, end: int) -> None:
         while self._decoded < end and self._decoded in stage.parts:
-            data = stage.part(self._decoded)
-            if self._decoded == 0:
-                self._dictionary = dictionary_from_wire(unpack(data))
-            else:
-                for table in _batches_in(data, self._stand_ins):
-                    self._writes_of(table.table_id).update(table.rows)
-            self._decoded += 1
+            self._undecoded = self._undecoded or self._joiner.add(stage.part(self._decoded))
+            if self._undecoded is not None:
+                self._decode(self._undecoded)
+            self._decoded, self._undecoded = self._decoded + 1, None
+
+    def _decode(self, part: bytes) -> None:
+        if self._dictionary is None:
+            self._dictionary = dictionary_from_wire(unpack(part))
+        else:
+            for table in _batches_in(part, self._stand_ins):
+                self._writes_of(table.table_id).update(table.rows)
 
     def _writes_of(self, table_id: int) -> SpilledWrites | dict[Key, Row | None]:
+        assert self._dictionary is not None
         if table_id not in self._writes:
             if (table := self._dictionary.table_by_id(table_id)) is None:
                 raise ProtocolError(f"a staged commit has rows of a table {table_id} that its dictionary lacks")
@@ -163,8 +172,9 @@ def _batches_in(part: bytes, stores: Mapping[int, TableStore]) -> Iterator[Table
 
 
 def _claims_in(stage: Stage, table_id: int) -> Iterator[tuple[Writes, IndexKeys]]:
-    for number in range(1, len(stage.parts)):
-        for table in _batches_in(stage.part(number), {}):
+    parts = filter(None, map(Joiner().add, map(stage.part, range(len(stage.parts)))))
+    for part in islice(parts, 1, None):
+        for table in _batches_in(part, {}):
             if table.table_id == table_id and table.keys is not None:
                 yield table.rows, table.keys
 

@@ -47,6 +47,7 @@ from exdbsql.replication import commit_ids, early_data, logged_sequences, rehear
 from exdbsql.replication.backup_marks import MARK, BackupMarks
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.incoming_state import IncomingState
+from exdbsql.replication.large_rows import ROW_PIECES, in_pieces
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
@@ -344,7 +345,7 @@ class ReplicatedStateMachine:
 
     def snapshot(self) -> Iterator[bytes]:
         """The replicated state in chunks of bounded size."""
-        return self._chunks()
+        return in_pieces(self._chunks()) if self.level >= ROW_PIECES else self._chunks()
 
     def local_snapshot(self) -> Iterator[bytes]:
         """The state for this node's checkpoint, which refers to the tables on disk instead of repeating their rows."""

@@ -13,6 +13,7 @@ from exdbsql.schema.types.column_decoding import unpack_array
 
 LARGE_BYTES: Final = 8 << 10
 BATCH_ITEMS: Final = 200
+_LARGE_VALUE_BYTES: Final = 1 << 20
 
 _ARRAY_HEADERS: Final = frozenset({*range(0x90, 0xA0), 0xDC, 0xDD})
 
@@ -46,6 +47,8 @@ def unpack_changes(data: bytes | bytearray | memoryview, position: int) -> Any:
         return unpack_tuples(data)
     try:
         return _Reader(data).message(position)
+    except msgpack.BufferFull:  # One value is much of the data. Batches would only copy it several times.
+        return unpack_tuples(data)
     except (ValueError, IndexError, msgpack.UnpackException) as problem:
         raise ProtocolError(f"cannot unpack {len(data)} bytes: {problem or type(problem).__name__}") from problem
 
@@ -53,7 +56,9 @@ def unpack_changes(data: bytes | bytearray | memoryview, position: int) -> Any:
 class _Reader:
     def __init__(self, data: bytes | bytearray | memoryview) -> None:
         self._data = memoryview(data)
-        self._stream = msgpack.Unpacker(BytesIO(data), max_buffer_size=len(data))
+        size = len(data)
+        room = max(min(size, _LARGE_VALUE_BYTES), size // 8)
+        self._stream = msgpack.Unpacker(BytesIO(data), max_buffer_size=room, max_array_len=size, max_map_len=size // 2)
 
     def message(self, position: int) -> Any:
         found = self._array(lambda at: self._changes() if at == position else self._value())

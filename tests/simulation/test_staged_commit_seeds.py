@@ -3,6 +3,8 @@
 The checks are those of `EngineMachine`. Besides, names are unique in any case, each pet has its owner, and a load is whole.
 """
 
+from types import SimpleNamespace
+
 import pytest
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine
@@ -13,7 +15,7 @@ from exdbsql.cluster.features import STAGED_COMMITS
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn import history_summary
 from exdbsql.engine.txn.large.spilling import spill_table
-from exdbsql.replication import staged_rows
+from exdbsql.replication import large_rows, staged_rows
 from exdbsql.replication.stage_sender import slices_of
 from exdbsql.replication.stages import DISCARD, JOIN, PART, STAGING, staging_command
 from exdbsql.replication.state_machine import staged_command
@@ -29,13 +31,14 @@ class SummaryMachine(EngineMachine):
         "CREATE TABLE pet (id int PRIMARY KEY, owner int REFERENCES person);"
     )
     ddl_share = 0
+    level = STAGED_COMMITS
 
     def __init__(self, node_id):
         super().__init__(node_id)
         self.use_level(0)
 
     def use_level(self, level):
-        super().use_level(STAGED_COMMITS)
+        super().use_level(self.level)
 
     def _works(self):
         return self._transfer, self._transfer, self._claim, self._go_off_duty, self._name, self._name, self._load
@@ -102,7 +105,7 @@ class StagingMachine(SummaryMachine):
             for store in list(transaction.by_table):
                 spill_table(transaction, store)
             rows = staged_rows.OutgoingRows(transaction)
-            parts = list(rows.parts())
+            parts = list(large_rows.in_pieces(rows.parts()))
             rows.stage = stage_id, len(parts)
             try:
                 prepared = self.replication._prepared[token] = self.engine.prepare_commit(transaction)
@@ -123,6 +126,10 @@ class StagingMachine(SummaryMachine):
     def _is_transaction(self, command):
         self.staged_commits += command[2:8] == b"staged"
         return command[:1] != STAGING or command[3:7] == JOIN.encode()
+
+
+class PiecesMachine(StagingMachine):
+    level = large_rows.ROW_PIECES
 
 
 class RivalWorld(World):
@@ -166,6 +173,29 @@ def test_staged_commits_are_atomic_and_certified(seeds):
         run_seed(seed, machine=StagingMachine, ranks=(1, 1, 1), disks=seed % 2 == 1, kind=RivalWorld) for seed in seeds
     )
     assert sum(node.machine.staged_commits for world in worlds for node in world.nodes if node.up)
+
+
+@pytest.fixture
+def tiny_pieces(monkeypatch):
+    monkeypatch.setattr(large_rows, "LONG_BYTES", 40)
+    monkeypatch.setattr(large_rows, "PIECE_BYTES", 700)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("tiny_pieces")
+@pytest.mark.parametrize("seeds", SEEDS[1:])
+def test_parts_and_snapshots_in_pieces(seeds):
+    worlds = (
+        run_seed(seed, machine=PiecesMachine, ranks=(1, 1, 1), disks=seed % 2 == 1, kind=RivalWorld) for seed in seeds
+    )
+    assert sum(node.machine.staged_commits for world in worlds for node in world.nodes if node.up)
+
+
+@pytest.mark.soak
+@pytest.mark.usefixtures("tiny_pieces")
+def test_a_reader_that_skips_pieces_is_found(monkeypatch):
+    monkeypatch.setattr(staged_rows, "Joiner", lambda: SimpleNamespace(add=lambda piece: None))
+    assert first_failure(range(10), lambda replica: None, PiecesMachine, ranks=(1, 1, 1), kind=RivalWorld) is not None
 
 
 @pytest.mark.soak

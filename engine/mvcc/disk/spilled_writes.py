@@ -62,6 +62,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
     Attributes:
         rows, row_count, size, sample: the stored rows, their number, their bytes and some of their keys.
         deleted, deletions: the deleted keys and their number.
+        widest: the bytes of the largest row that was ever stored.
         changes: counts the calls that have changed it.
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
         progress: of the commit that applies the writes.
@@ -73,7 +74,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
 
     def __init__(self, disk: Disk, store: TableStore | None = None) -> None:
         self.disk, self.rows, self.deleted = disk, disk.new_space(), disk.new_space()
-        self.row_count = self.deletions = self.size = self.changes = 0
+        self.row_count = self.deletions = self.size = self.widest = self.changes = 0
         self.sample = KeySample()
         self._highest = b""  # No key above it was ever written, which saves a load in key order all lookups.
         self._form: tuple[bytes, tuple[int, ...]] | None = None
@@ -268,6 +269,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         for one in self._entries.values():
             effects.append((one.space, _replacing(dict(one.of(old, old_rows)), one.of(stored_keys, rows))))
         self._last, self._highest = {}, max([self._highest, *touched])
+        self.widest = max([self.widest, *map(len, datas)])
         self.sample.keys.difference_update(old)
         self.sample.add(stored_keys)
         self._unfinished, self.row_count, self.deletions, self.size = (
