@@ -85,6 +85,17 @@ def _checked(bind: Bind, binder: ExpressionBinder, node: syntax.Expression) -> E
     return bound
 
 
+def _cast(bind: Bind, binder: ExpressionBinder, node: syntax.Cast) -> Any:
+    """A cast of an array refuses long strings instead of truncating them."""
+
+    def as_assignment(expr: Expr) -> Expr | None:
+        if isinstance(expr, Call) and expr.name == "cast" and expr.template.startswith("resize_"):
+            return conversions.apply_modifiers(expr.args[0], expr.known_type, explicit=False)
+        return None
+
+    return rewrite(bind(binder, node), as_assignment)
+
+
 def _column(bind: Bind, binder: ExpressionBinder, node: syntax.ColumnRef) -> Expr:
     bound = bind(binder, node)
     if node.parts[-1] in system_columns.NAMES:
@@ -209,6 +220,7 @@ _METHODS: Final[dict[type[syntax.Expression], Callable[[Bind, ExpressionBinder, 
     syntax.Array: _array,
     syntax.ArrayQuery: _array,
     syntax.Call: _call,
+    syntax.Cast: _cast,
     syntax.ColumnRef: _column,
     syntax.IsDistinct: _is_distinct,
     syntax.Like: _like,

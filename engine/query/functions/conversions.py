@@ -14,7 +14,7 @@ from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.library.array_values import map_array
-from exdbsql.schema.base.overrides import active_overrides, overridable
+from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.sql_types import (
     BIGINT,
@@ -327,7 +327,7 @@ def _resizer(target: SqlType) -> Callable[[Any], Any] | None:
         each = _resizer(target.element)
         return None if each is None else lambda array: map_array(array, each)
     definition, length = target.definition, target.length
-    if target.is_text and length is not None and active_overrides() is None:  # Replayed DDL must fail as it did.
+    if target.is_text and length is not None:
         return lambda text: target.coerce(text[:length])
     resize = definition.modifier.resize if definition and definition.modifier else None
     return None if resize is None or length is None else lambda value: resize(value, length)
