@@ -63,7 +63,7 @@ def _noting_large_objects(bound: BoundStatement) -> BoundStatement:
 
 def result_columns(tree: syntax.Statement, context: StatementContext) -> tuple[OutputColumn, ...] | None:
     """Bind a statement without planning it. Return its columns, or None if it returns no rows."""
-    main, _ = _parts(tree, context)
+    main, _ = bound_parts(tree, context)
     if isinstance(main, Plan):
         return None if isinstance(tree, syntax.ProcedureCall) else output_columns(main)
     return None if main.returning is None else main.returning.columns
@@ -73,10 +73,11 @@ def _check_versions(context: StatementContext, parts: Parts) -> None:
     if may_read_versions(context):
         from exdbsql.engine.query.binder.system.version_calls import check_versions  # It loads the PL/pgSQL parser.
 
-        check_versions(context, parts, _parts)
+        check_versions(context, parts, bound_parts)
 
 
-def _parts(tree: syntax.Statement, context: StatementContext) -> Parts:
+def bound_parts(tree: syntax.Statement, context: StatementContext) -> Parts:
+    """Bind a statement without planning it."""
     if isinstance(tree, syntax.ProcedureCall):
         return _procedure_call(tree.call, context), ()
     tables = CommonTables(context)
@@ -104,7 +105,7 @@ def _procedure_call(node: syntax.Call, context: StatementContext) -> Plan:
 
 def _with_changes(tree: syntax.Statement, context: StatementContext, statistics: DatabaseStatistics) -> BoundStatement:
     """A statement that changes a table, itself or in its WITH. All of its parts see the tables as they were before it."""
-    main, ctes = _parts(tree, context)
+    main, ctes = bound_parts(tree, context)
     _check_versions(context, (main, ctes))
     collated = {number: collate_statement(context, part, ctes) for number, part in ctes}
     kept, main = collated, collate_statement(context, main, ctes)

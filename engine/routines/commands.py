@@ -48,7 +48,8 @@ class Commands:
             embedded = Embedded(self.environment, query, finish, row_limit)
             return f"{builder.constant(embedded)}.run(txn, {builder.inputs(query)})"
         inputs = [builder.value(query.command, TEXT).source, *map(self.typed, query.using)]
-        return f"{builder.constant(Dynamic(self.environment, finish, may_have_several))}.run(txn, {tuple_of(inputs)})"
+        dynamic = Dynamic(self.environment, query, finish, may_have_several)
+        return f"{builder.constant(dynamic)}.run(txn, {tuple_of(inputs)})"
 
     def typed(self, sql: nodes.Sql | None) -> str:
         """The source of an expression as `Typed`."""

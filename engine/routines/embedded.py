@@ -21,6 +21,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.statements import first_keywords, split_statements
 from exdbsql.schema.errors import Error
+from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Sql
 from exdbsql.schema.plpgsql.source import SELECT
 from exdbsql.schema.syntax import nodes as syntax
@@ -111,8 +112,11 @@ class Expression(Embedded):
 class Dynamic:
     """EXECUTE. The inputs of `run` are the text, and then the `Typed` values after USING."""
 
-    def __init__(self, environment: Environment, finish: Finish | None, may_have_several: bool) -> None:
+    def __init__(
+        self, environment: Environment, node: nodes.Dynamic, finish: Finish | None, may_have_several: bool
+    ) -> None:
         self._environment, self._finish, self._may_have_several = environment, finish, may_have_several
+        self._node = node
         self._prepared: dict[tuple[Any, ...], RowFunction] = {}
 
     def run(self, txn: Transaction, inputs: Row) -> Any:
@@ -136,6 +140,7 @@ class Dynamic:
             for part in parts[:-1]:
                 self._prepare(part, text, types, lambda *_: None)(txn, values)
             function = self._prepare(parts[-1], text, types, self._finish)
+            self._environment.check_command(self._node, parts[-1])
             if len(parts) == 1:
                 _keep(self._prepared, (text, types), function)
         return function(txn, values)

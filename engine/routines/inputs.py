@@ -1,6 +1,6 @@
 """Gives embedded SQL the variables that it names, and binds the expressions that need no statement."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from exdbsql.engine.query.binder.routines.simple_expressions import bind_expression
@@ -20,7 +20,7 @@ from exdbsql.schema.values.record import Shape
 
 @lazy_dataclass(frozen=True)
 class Environment:
-    """What the statements of one compiled routine share."""
+    """What the statements of one compiled routine share. `check_command` gets each new text of an EXECUTE."""
 
     host: RoutineHost
     casts: Casts
@@ -28,6 +28,7 @@ class Environment:
     is_read_only: bool
     on_conflict: str
     prints_strict_parameters: bool
+    check_command: Callable[[nodes.Dynamic, str], None]
 
 
 class Key(NamedTuple):

@@ -19,7 +19,7 @@ from exdbsql.engine.routines.commands import ROW_COUNT, Commands
 from exdbsql.engine.routines.control_flow import JUMP, ControlFlow
 from exdbsql.engine.routines.inputs import Environment
 from exdbsql.engine.routines.returns import RESULTS, Result, Returns
-from exdbsql.engine.routines.validation import check_signature, check_syntax, positions_in
+from exdbsql.engine.routines.validation import check_row_versions, check_signature, check_syntax, positions_in
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, TriggerCall, TriggerFunction
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.decimal_context import NumericContext
@@ -176,7 +176,10 @@ class _Frame:
             program.options.get(name.removeprefix("plpgsql.")) or setting(name) for name in _DEFAULTS
         )
         is_read_only = self.routine.volatility != "volatile"
-        environment = Environment(host, Casts(names.dictionary), program, is_read_only, on_conflict, prints == "on")
+        check_command = check_row_versions(host, self.routine, body, program.block)
+        environment = Environment(
+            host, Casts(names.dictionary), program, is_read_only, on_conflict, prints == "on", check_command
+        )
         facts = Facts()
         for passes in count():
             facts.is_pessimistic = passes >= _OPTIMISTIC_PASSES

@@ -1,15 +1,19 @@
-"""The checks of a PL/pgSQL routine at CREATE."""
+"""The checks of a PL/pgSQL routine at CREATE and at its compilation."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
+from exdbsql.engine.query.bind_statement import bound_parts
+from exdbsql.engine.query.binder.system.version_check import mentions_versions
 from exdbsql.engine.query.parser.nesting import deeply
+from exdbsql.engine.txn.routine_host import RoutineHost
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Routine
+from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.parser import compilation_context
 from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.types.pseudo_types import TRIGGER, VOID, is_polymorphic, is_pseudo
@@ -42,6 +46,28 @@ def check_syntax(text: str) -> None:
     except Error as error:
         if error.sqlstate == sqlstate.SYNTAX_ERROR:
             raise
+
+
+def check_row_versions(
+    host: RoutineHost, routine: Routine, body: str, block: nodes.Block
+) -> Callable[[nodes.Dynamic, str], None]:
+    """Raise 0A000 if a body misuses ``xmin`` in a variable. The result checks again with the text of an EXECUTE."""
+    checked: dict[int, str] = {}
+
+    def check(texts: dict[int, str]) -> None:
+        from exdbsql.engine.query.binder.system.version_calls import check_block  # Few programs need it.
+
+        check_block(host.names(), routine, block, texts, bound_parts)
+        checked.update(texts)
+
+    def check_command(node: nodes.Dynamic, text: str) -> None:
+        # A check binds the whole body, which is too slow for each text of a loop.
+        if id(node) not in checked and (is_reader or checked or mentions_versions(host.names().dictionary, text)):
+            check({**checked, id(node): text})
+
+    if is_reader := mentions_versions(host.names().dictionary, body):
+        check({})
+    return check_command
 
 
 @contextmanager

@@ -20,6 +20,8 @@ SETUP = (
     f"CREATE FUNCTION queried() {TABLE} LANGUAGE plpgsql AS 'BEGIN RETURN QUERY {ROWS}; END'",
     f"""CREATE FUNCTION looped() {TABLE} LANGUAGE plpgsql AS
         'DECLARE r record; BEGIN FOR r IN {ROWS} LOOP id = r.id; n = r.n; x = r.x; RETURN NEXT; END LOOP; END'""",
+    f"CREATE FUNCTION executed() {TABLE} LANGUAGE plpgsql AS $$BEGIN RETURN QUERY EXECUTE 'TABLE v'; END$$",
+    "CREATE PROCEDURE compare(a bigint) LANGUAGE plpgsql AS 'BEGIN PERFORM a > 700; END'",
     """CREATE FUNCTION version_of(k int) RETURNS bigint LANGUAGE plpgsql AS
         'DECLARE r bigint; BEGIN SELECT x INTO r FROM v WHERE id = k; RETURN r; END'""",
     "CREATE FUNCTION is_new(x bigint) RETURNS bool LANGUAGE plpgsql AS 'BEGIN RETURN x > 700; END'",
@@ -35,6 +37,8 @@ SOURCES = [
     "in_sql()",
     "queried()",
     "looped()",
+    "executed()",
+    "(SELECT (j ->> 'id')::int id, 0 n, (j ->> 'x')::bigint x FROM (SELECT to_jsonb(v) j FROM v) q)",
 ]
 REFUSED = [
     "SELECT id FROM @ s ORDER BY x",
@@ -44,7 +48,7 @@ REFUSED = [
     "SELECT id FROM @ s WHERE x > ALL (ARRAY[700, n])",
     "SELECT id FROM @ s WHERE x = txid_current() % 4294967296",
     "SELECT id FROM @ s WHERE is_new(x)",
-    "SELECT x - 1 FROM @ s",
+    "SELECT x - 700 > 0 FROM @ s",
     "SELECT greatest(x, 1) FROM @ s",
     "SELECT age(x::text::xid) FROM @ s",
     "SELECT max(x) FROM @ s",
@@ -142,6 +146,10 @@ def test_optimistic_locking_needs_no_declared_key(con, condition):
         "SELECT id FROM v WHERE length(v::text) > 1",
         "SELECT id FROM v WHERE (SELECT sum(x) <> -1 AND cardinality(array_agg(x)) > 1 FROM v)",
         "SELECT min(id) FROM v GROUP BY md5(id || ':' || x)",
+        "SELECT id FROM v WHERE x - 1 <> -2",
+        "SELECT id FROM v ORDER BY ARRAY[id, x]",
+        "SELECT id FROM v WHERE (SELECT md5(string_agg(x::text, ',' ORDER BY x)) FROM v) <> ''",
+        "SELECT id FROM v ORDER BY to_jsonb(v) - 'x', jsonb_build_array(id, x) -> 0",
         "SELECT k FROM joined GROUP BY k, x ORDER BY k, x",
         "SELECT k FROM joined a JOIN joined b USING (k, x)",
         "SELECT k FROM p WHERE (k, xmin) IN (SELECT k, xmin FROM p1)",
@@ -155,6 +163,18 @@ def test_uses_that_need_no_transaction_id(con, sql):
     "sql",
     [
         "SELECT id FROM v ORDER BY (x, id)",
+        "SELECT id FROM v ORDER BY ARRAY[x, id]",
+        "SELECT id FROM v ORDER BY (ARRAY[id, x])[2]",
+        "SELECT 1 FROM v a, v b WHERE a.x = ANY(ARRAY[0, b.x])",
+        "SELECT x + -700 > 0 FROM v",
+        "SELECT sign(x - 700) FROM v",
+        "SELECT 700 - x FROM v",
+        "SELECT string_agg(id::text, ',' ORDER BY x) FROM v",
+        "SELECT id FROM v ORDER BY json_build_object('a', row_to_json(v)) #>> '{a,x}'",
+        "SELECT id FROM v ORDER BY jsonb_path_query_first(to_jsonb(v) || '{}', '$.x')",
+        "SELECT 1 FROM jsonb_array_elements((SELECT jsonb_agg(v) FROM v)) e ORDER BY e['x']",
+        "SELECT 1 FROM v, jsonb_to_record(to_jsonb(v)) r (x bigint) ORDER BY r.x",
+        "SELECT 1 FROM json_populate_recordset(NULL::v, (SELECT json_agg(v) FROM v)) ORDER BY x",
         "SELECT id FROM v ORDER BY x || ':' || id",
         "SELECT id FROM v ORDER BY x * 10 + id",
         "SELECT id FROM v WHERE x > 0 AND greatest(x, 0) >= 700",
@@ -164,6 +184,43 @@ def test_uses_that_need_no_transaction_id(con, sql):
 )
 def test_uses_that_need_a_transaction_id(con, sql):
     assert "xmin" in outcome(con, sql)
+
+
+READS = [
+    "SELECT x INTO a FROM v WHERE id = 1",
+    "EXECUTE format('SELECT x FROM %I WHERE id = $1', chr(118)) INTO a USING 1",
+    "OPEN c; FETCH c INTO a; CLOSE c",
+    "FOR r IN c LOOP a = to_jsonb(r) ->> 'x'; END LOOP",
+    "FOREACH a IN ARRAY ARRAY(SELECT x FROM v WHERE id = 1) LOOP END LOOP",
+]
+MISUSES = ["ASSERT a > 700", "PERFORM a = txid_current()", "CALL compare(a)", "EXECUTE 'SELECT $1 >' || 7 USING a"]
+LOCKING = """UPDATE t SET n = 0 WHERE id = 1 AND xmin::text::bigint = a; ASSERT FOUND;
+    GET DIAGNOSTICS a = ROW_COUNT; ASSERT a >= 1;
+    EXECUTE 'SET LOCAL work_mem = 999'; EXECUTE 'SELECT count(*) FROM t' INTO a; ASSERT a > 2"""
+BODIES = {
+    "block": ["DO $$@ END$$"],
+    "procedure": ["CREATE OR REPLACE PROCEDURE run() LANGUAGE plpgsql AS $$@ END$$", "CALL run()"],
+    "trigger": [
+        "CREATE OR REPLACE FUNCTION fired() RETURNS trigger LANGUAGE plpgsql AS $$@ RETURN NULL; END$$",
+        "CREATE OR REPLACE TRIGGER fired AFTER DELETE ON p EXECUTE FUNCTION fired()",
+        "DELETE FROM p WHERE false",
+    ],
+}
+
+
+@pytest.mark.parametrize(
+    ("kind", "read"), [*(("block", one) for one in READS), *zip(("procedure", "trigger"), READS, strict=False)]
+)
+def test_variables(con, kind, read):
+    def run(use):
+        body = f"DECLARE a bigint; c CURSOR FOR SELECT x FROM v WHERE id = 1; BEGIN {read}; {use};"
+        for sql in BODIES[kind]:
+            con.execute(sql.replace("@", body))
+
+    run(LOCKING)
+    for use in MISUSES:
+        with pytest.raises(exdbsql.NotSupportedError, match="xmin"):
+            run(use)
 
 
 def test_a_batch_ends_at_the_ctid_of_a_row(con):

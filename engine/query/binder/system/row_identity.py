@@ -1,7 +1,7 @@
 """Decides from the equalities of a statement whether some values identify a row, and whether two rows are the same."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from itertools import product
 from typing import Final, NamedTuple
 
@@ -21,7 +21,7 @@ class Cell(NamedTuple):
     """A column of a row, by its name or as one of the constants below."""
 
     row: Row
-    column: str | int
+    column: Hashable
 
 
 XMIN: Final = -1

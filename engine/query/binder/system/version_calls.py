@@ -1,19 +1,23 @@
 """Follows row versions into and out of the functions that a statement calls (:mod:`.version_flow`)."""
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
 from exdbsql.engine.query.binder.routines.declared_types import DeclaredTypes
-from exdbsql.engine.query.binder.system.version_check import WORD, Bind, Parts, version_words
-from exdbsql.engine.query.binder.system.version_flow import NOTHING, Value, VersionFlow, field, record, versions
+from exdbsql.engine.query.binder.system.version_check import Bind, Parts, mentions_versions
+from exdbsql.engine.query.binder.system.version_flow import VersionFlow
+from exdbsql.engine.query.binder.system.version_values import NOTHING, Value, field, record, versions
 from exdbsql.engine.query.ir.plan import Plan, output_columns
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.routine_bodies import SqlArguments, body_statements
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall, Variable, Variables
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
+from exdbsql.schema.model.routines import Routine
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.parser import parse_body
 from exdbsql.schema.plpgsql.source import Heading
@@ -22,11 +26,19 @@ from exdbsql.schema.types.pseudo_types import VOID
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, SqlType, record_of
 
 _MAX_DEPTH: Final = 4
+_EMPTY: Final = nodes.Sql("SELECT", nodes.Scope(None, nodes.Label("")), (), "")
 
 
 def check_versions(context: StatementContext, parts: Parts, bind: Bind) -> None:
     """Raise 0A000 if a statement takes ``xmin`` for a transaction ID. `bind` binds the statements of functions."""
     VersionFlow(context, _Functions(bind).result).statement(*parts)
+
+
+def check_block(names: Names, routine: Routine, block: nodes.Block, texts: Mapping[int, str], bind: Bind) -> None:
+    """Like `check_versions`, for a PL/pgSQL body. `texts` has the commands of EXECUTE, by the `id` of their nodes."""
+    context, functions = StatementContext.of(parse_statement("SELECT"), names.dictionary, ()), _Functions(bind)
+    context.names = names
+    functions.block(VersionFlow(context, functions.result), RoutineCall(routine, (), VOID), block, _Locals({}), texts)
 
 
 class _Functions:
@@ -39,7 +51,7 @@ class _Functions:
         routine, context = call.routine, caller.context
         if routine in context.inlining or len(context.inlining) >= _MAX_DEPTH:
             return NOTHING
-        if not versions(*args) and version_words(context.dictionary).isdisjoint(WORD.findall(routine.body.lower())):
+        if not versions(*args) and not mentions_versions(context.dictionary, routine.body):
             return NOTHING
         if routine.language == "plpgsql":
             return self._procedural(caller, call, args)
@@ -65,10 +77,16 @@ class _Functions:
         # A statement of PL/pgSQL that gets no version checks itself, and only if it runs.
         with suppress(*() if versions(*given) or call.routine.language == "sql" else (NotSupportedError,)):
             row = record(VersionFlow(context, self.result, caller, given).statement(main, ctes))
+        if context.procedure is not None:
+            self.result(
+                VersionFlow(context, self.result, caller),
+                context.procedure,
+                [field(row, at) for at in range(len(columns))],
+            )
         return row, record_of((one.name, one.type or TEXT) for one in columns)
 
     def _procedural(self, caller: VersionFlow, call: RoutineCall, args: list[Value]) -> Value:
-        """Follow the assignments of a PL/pgSQL body in the order of its text."""
+        """The result of a PL/pgSQL routine."""
         routine, named, inputs, outputs = call.routine, {"found": nodes.Variable("found", BOOLEAN)}, [], []
         for number, (one, kind) in enumerate(zip(routine.arguments, call.argument_types, strict=True), 1):
             named[f"${number}"] = named[one.name] = variable = nodes.Variable(one.name, kind)
@@ -80,15 +98,35 @@ class _Functions:
             block = parse_body(routine.body, heading, DeclaredTypes(caller.context.catalog_names)).block
         except DatabaseError:
             return NOTHING
-        state, result = _Locals(scope, dict(zip(inputs, args, strict=False))), NOTHING
-        for sql, targets in _steps([block]):
-            state.scope = sql.scope
-            row, kind = self._row(caller, call, sql.text, state, state.value)
-            if targets is None:
-                result |= _as(call.result_type, row, kind)
-            else:
-                state.assign(targets, row, kind)
+        state = _Locals(dict(zip(inputs, args, strict=False)))
+        result = self.block(caller, call, block, state, {})
         return result | (state.value(outputs[0]) if len(outputs) == 1 else record(map(state.value, outputs)))
+
+    def block(
+        self, caller: VersionFlow, call: RoutineCall, block: nodes.Block, state: "_Locals", texts: Mapping[int, str]
+    ) -> Value:
+        """Follow the assignments of a PL/pgSQL body in the order of its text. Return the value of its RETURNs."""
+
+        def run(query: nodes.Query) -> tuple[Value, SqlType]:
+            if isinstance(query, nodes.Sql):
+                state.scope = query.scope
+                return self._row(caller, call, query.text, state, state.value)
+            using = _Locals({})
+            for number, (row, kind) in enumerate(map(run, query.using), 1):
+                variable = nodes.Variable(f"${number}", kind.attributes[0][1] if kind.attributes else TEXT)
+                using.scope = using.scope.with_variable(variable.name, variable)
+                using.assign([nodes.Reference(variable)], row, kind)
+            _, *tokens = tokenize(query.command.text)
+            literal = tokens[0].value if [one.kind for one in tokens] == [TokenKind.STRING] else _EMPTY.text
+            return self._row(caller, call, texts.get(id(query), literal), using, using.value)
+
+        result = NOTHING
+        for query, targets in _steps([block], {}):
+            if targets is None:
+                result |= _as(call.result_type, *run(query))
+            else:
+                state.assign(targets, *run(query))
+        return result
 
 
 def _as(target: SqlType, row: Value, kind: SqlType) -> Value:
@@ -102,8 +140,8 @@ class _Locals(Variables):
 
     on_conflict = "use_column"
 
-    def __init__(self, scope: nodes.Scope, values: dict[nodes.Variable, Value]) -> None:
-        self.scope, self._values = scope, values
+    def __init__(self, values: dict[nodes.Variable, Value]) -> None:
+        self.scope, self._values = _EMPTY.scope, values
         self._records: dict[nodes.Variable, SqlType] = {}
 
     def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
@@ -124,25 +162,43 @@ class _Locals(Variables):
                 self._records[variable] = kind if variable.is_dynamic else variable.type
 
 
-def _steps(body: nodes.Body) -> Iterator[tuple[nodes.Sql, Sequence[nodes.Reference] | None]]:
-    """The static SQL of a body, each with the targets of its result. None stands for the function's result."""
+def _steps(
+    body: nodes.Body, cursors: dict[nodes.Variable, nodes.Query]
+) -> Iterator[tuple[nodes.Query, Sequence[nodes.Reference] | None]]:
+    """The SQL of a body, each with the targets of its result. None stands for the function's result."""
     for node in body:
         match node:
             case nodes.Block():
                 yield from ((one.default, [nodes.Reference(one)]) for one in node.variables if one.default)
-                yield from _steps([*node.body, *(one for handler in node.handlers for one in handler.body)])
+                yield from _steps([*node.body, *(one for handler in node.handlers for one in handler.body)], cursors)
             case nodes.If():
                 for condition, branch in node.branches:
                     yield condition, ()
-                    yield from _steps(branch)
-                yield from _steps(node.otherwise or ())
+                    yield from _steps(branch, cursors)
+                yield from _steps(node.otherwise or (), cursors)
             case nodes.Assign():
                 yield node.value, () if node.path else [nodes.Reference(node.variable)]
-            case nodes.Execute(query=nodes.Sql() as sql) | nodes.ForQuery(query=nodes.Sql() as sql):
-                yield sql, node.targets
-            case nodes.Return(value=nodes.Sql() as sql) | nodes.ReturnNext(value=nodes.Sql() as sql):
-                yield sql, None
-            case nodes.ReturnQuery(query=nodes.Sql() as sql):
-                yield sql, None
+            case nodes.Execute() | nodes.ForQuery():
+                yield node.query, node.targets
+            case nodes.Foreach():
+                yield node.array, node.targets
+            case nodes.Open():
+                cursors[node.cursor] = node.query
+            case nodes.Fetch():
+                yield cursors.get(node.cursor, _EMPTY), node.targets
+            case nodes.Diagnostics():
+                yield _EMPTY, [target for target, _ in node.items]
+            case nodes.ForCursor() if node.cursor.query:
+                yield node.cursor.query, [nodes.Reference(node.variable)]
+            case nodes.While() | nodes.Exit() | nodes.Assert() if node.condition:
+                yield node.condition, ()
+            case nodes.Perform() | nodes.Call():
+                yield node.query, ()
+            case nodes.Raise():
+                yield from ((one, ()) for one in node.arguments)
+            case nodes.Return() | nodes.ReturnNext() if node.value:
+                yield node.value, None
+            case nodes.ReturnQuery():
+                yield node.query, None
         if isinstance(node, nodes.Loop):
-            yield from _steps(node.body)
+            yield from _steps(node.body, cursors)

@@ -24,6 +24,11 @@ def may_read_versions(context: StatementContext) -> bool:
     return context.reads_xmin or (calls and len(version_words(context.dictionary)) > 1)
 
 
+def mentions_versions(dictionary: Dictionary, text: str) -> bool:
+    """Whether a text has one of the `version_words`."""
+    return not version_words(dictionary).isdisjoint(WORD.findall(text.lower()))
+
+
 def version_words(dictionary: Dictionary) -> set[str]:
     """``xmin``, and the names of the views and routines that may read it. Only bodies with one of these are bound."""
     if version_words not in dictionary.cache:

@@ -4,6 +4,7 @@
 2. It may be compared with another version only if both belong to the same row.
 3. It may be sorted or grouped only beside a key of its row, where it decides nothing.
 4. It takes part in no inequality except a test of its sign, and never meets a transaction ID.
+5. Only a constant may be subtracted from it. The sign of the result is an inequality.
 """
 
 from __future__ import annotations
@@ -11,56 +12,47 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Sequence
 from itertools import count, product, zip_longest
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from exdbsql.engine.query.binder.system.row_identity import CTID, XMIN, Cell, Row, RowIdentity
+from exdbsql.engine.query.binder.system.version_values import (
+    NOTHING,
+    TRANSACTION,
+    Trace,
+    Value,
+    as_document,
+    field,
+    json_result,
+    nested,
+    record,
+    versions,
+)
 from exdbsql.engine.query.ir import expressions as e
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.statements import Change, Insert, as_tuple
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.types.sql_types import BOOLEAN, XID
+from exdbsql.schema.types.sql_types import BOOLEAN, XID, SqlType
 
 _TRANSACTION_FUNCTIONS: Final = re.compile("txid|xact|snapshot")
 _ORDERING: Final = re.compile(r"[<>]=?( A..)?|age|greatest|least|width_bucket|(int.|num)range")
 _SIZES: Final = re.compile(r".*length|cardinality|array_(upper|lower|ndims)|pg_column_size")
 _KEEP_IDENTITY: Final = ("cast", "rtrim", "btrim", "lower", "upper", "md5")
+_GIVE_ROWS: Final = frozenset({"record_fields", "record_names"})
 _IGNORE_ORDER: Final = re.compile("count|sum|bit_xor|.*agg.*")
 """The aggregates that do not compare their inputs. A sum of versions serves as a checksum."""
-_TRANSACTION: Final = Cell(Row("", ()), XMIN)
-"""A transaction ID counts as the version of a row that is no other row."""
-
-
-class Trace(NamedTuple):
-    """A cell that a value comes from. `path` leads to its field in a record."""
-
-    cell: Cell
-    path: tuple[int, ...] = ()
-
-
-Value = frozenset[Trace]
-NOTHING: Final[Value] = frozenset()
-
-
-def record(fields: Iterable[Value]) -> Value:
-    """The value of a row."""
-    return frozenset(Trace(cell, (at, *path)) for at, value in enumerate(fields) for cell, path in value)
-
-
-def field(value: Value, at: int) -> Value:
-    """One field of a `record`."""
-    return frozenset(Trace(cell, path[1:]) for cell, path in value if path[:1] == (at,))
-
-
-def versions(*values: Value) -> set[Row]:
-    """The rows whose ``xmin`` is in some values."""
-    return {cell.row for value in values for cell, _ in value if cell.column == XMIN and cell != _TRANSACTION}
 
 
 def _computed(*values: Value) -> Value:
     """A result equals none of its inputs, but still reveals their versions."""
     return frozenset(one for value in values for one in value if one.cell.column == XMIN)
+
+
+def _elements(value: Value, kind: SqlType) -> Value:
+    """Forget the positions in an array, which is a `record` only for sorting."""
+    has_positions = kind.element is not None and not kind.element.is_record
+    return frozenset(Trace(cell) for cell, _ in value) if has_positions else value
 
 
 class VersionFlow:
@@ -76,6 +68,7 @@ class VersionFlow:
         self.context, self._called, self._caller = context, called, caller
         self._parameters = dict(enumerate(parameters))
         self._identity: RowIdentity = caller._identity if caller else RowIdentity(context)
+        self._lowered: set[Row] = caller._lowered if caller else set()
         self._uses: count[int] = caller._uses if caller else count()
         self._compared: list[tuple[Row, Row]] = []
         self._rels: dict[int, Sequence[Value]] = {}
@@ -92,6 +85,8 @@ class VersionFlow:
             self._require(all(self._identity.may_be_same(*pair) for pair in self._compared))
         elif self.context.inlining[-1].language == "sql":  # In PL/pgSQL, control flow decides which rows meet.
             self._caller._compared += self._compared
+        else:
+            self._require(all(bool(one.table) == bool(other.table) for one, other in self._compared))
         return outputs
 
     def _require(self, is_valid: bool) -> None:
@@ -211,7 +206,9 @@ class VersionFlow:
                 self._ctes[node.cte] = [frozenset(map(self._in_next_use, one)) for one in self._rels[node.rel]]
             case p.FunctionScan():
                 self._rels[node.rel] = [
-                    field(value, at) if width > 1 or "record_fields" in dict(getattr(call, "names", ())) else value
+                    field(value, at)
+                    if width > 1 or _GIVE_ROWS.intersection(dict(getattr(call, "names", ())))
+                    else value
                     for call, value, width in zip(node.calls, self._values(node.calls), node.widths, strict=True)
                     for at in range(width)
                 ]
@@ -250,9 +247,13 @@ class VersionFlow:
     def _aggregate(self, call: p.AggregateCall, keys: Sequence[Value]) -> Value:
         args = self._values(call.args)
         self._parts((call.condition, call.direct))
-        self._sort(self._values(key.expr for key in call.order), keys)
+        order = self._values(key.expr for key in call.order)
+        if call.name != "string_agg" or order != args[:1] or order != [_computed(*args)]:  # A checksum of versions.
+            self._sort(order, keys)
         if call.distinct or not _IGNORE_ORDER.fullmatch(call.name):
             self._group([*keys, *args])
+        if call.name in ("json_agg", "jsonb_agg"):
+            return nested(None, as_document(args[0], call.args[0].known_type))
         return NOTHING if call.name == "count" or "json" in call.name else _computed(*args)
 
     def _window(self, call: p.WindowCall) -> Value:
@@ -282,7 +283,7 @@ class VersionFlow:
                 columns = self._rels.get(node.rel, ())
                 if 0 <= node.index < len(columns):
                     return columns[node.index]
-                return frozenset({Trace(_TRANSACTION)}) if node.type == XID else NOTHING  # xmax
+                return frozenset({Trace(TRANSACTION)}) if node.type == XID else NOTHING  # xmax
             case e.Param():
                 return self._parameters.get(node.slot, NOTHING)
             case e.Call():
@@ -319,7 +320,7 @@ class VersionFlow:
             case e.InList():
                 self._equal(self._value(node.arg), NOTHING.union(*self._values(node.items)))
             case e.InArray():
-                self._equal(self._value(node.arg), self._value(node.array))
+                self._equal(self._value(node.arg), _elements(self._value(node.array), node.array.known_type))
             case e.InSubquery():
                 self._equal(record(self._values(node.args)), record(self._outputs(node.plan)))
             case _:
@@ -338,12 +339,13 @@ class VersionFlow:
 
     def _tests_sign(self, operands: Sequence[e.Expr], *values: Value) -> bool:
         """Whether a version meets only the constant 0, which is below all transaction IDs too."""
-        return bool(versions(*values)) and len(operands) == 2 and any(map(self._is_zero, operands))
+        rows = versions(*values)
+        return bool(rows) and rows.isdisjoint(self._lowered) and len(operands) == 2 and "0" in map(self._text, operands)
 
-    def _is_zero(self, node: e.Expr) -> bool:
+    def _text(self, node: e.Expr) -> str | None:
         while isinstance(node, e.Call) and node.name == "cast":
             node = node.args[0]
-        return node.value == 0 if isinstance(node, e.Const) else self.context.constant_text(node) == "0"
+        return str(node.value) if isinstance(node, e.Const) else self.context.constant_text(node)
 
     def _call(self, node: e.Call, args: list[Value]) -> Value:
         name, kind = node.name, node.known_type
@@ -354,19 +356,28 @@ class VersionFlow:
             return frozenset(Trace(Cell(row, XMIN if name == "xmin" else CTID)) for row in rows)
         if name in ("field", "row") and (position := re.search(r"\[(\d+)\]$", node.template)):
             return field(args[0], int(position[1]))
-        if name in ("record", "row", "||", "concat", "concat_ws"):
+        if name in ("record", "row", "||", "concat", "concat_ws") and not kind.is_json:
             return record(args)
-        if name in _KEEP_IDENTITY or "record_fields" in dict(node.names):
+        if name == "array" and versions(*args) and not any(one.path for arg in args for one in arg):
+            return record(args)
+        if name in _KEEP_IDENTITY or "record_fields" in dict(node.names) or node.template == "[({0},)]":
             return args[0]
+        args = [_elements(value, arg.type or kind) for value, arg in zip(args, node.args, strict=True)]
         if _TRANSACTION_FUNCTIONS.search(name):
             self._require(not versions(*args))
-            return frozenset({Trace(_TRANSACTION)})
-        if kind.is_json and (len(args) != 1 or any(one.path for one in args[0])):
-            return NOTHING  # The other members of a document must remain usable.
+            return frozenset({Trace(TRANSACTION)})
+        if any(args) and (kind.is_json or "json" in name or name in ("->>", "#>>")):
+            return json_result(node, args, self._text)
         if _SIZES.fullmatch(name):
             return NOTHING
-        if name == "-" or (_ORDERING.fullmatch(name) and not self._tests_sign(node.args, *args)):
-            self._require(not versions(*args))  # The sign of a difference is an inequality.
+        if name in ("+", "-") and versions(*args):
+            has_number = [(self._text(arg) or "").isdigit() for arg in node.args]
+            self._require(name == "+" or has_number[-1])
+            self._lowered |= versions(*args) if name == "-" or not any(has_number) else set()
+        if name in ("sign", "abs", "@"):
+            self._require(self._lowered.isdisjoint(versions(*args)))
+        if _ORDERING.fullmatch(name) and not self._tests_sign(node.args, *args):
+            self._require(not versions(*args))
         if kind == BOOLEAN and len(args) == 2:
             self._equal(*map(_computed, args))
         return NOTHING if kind == BOOLEAN else _computed(*args)
