@@ -8,11 +8,31 @@ import base64
 import http.client
 import json
 import shutil
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
 from servers import PATIENCE_S, child, free_ports, until
+
+
+def etcd_command(node: int, folder: str, client_port: int, peer_port: int, dialed_ports: Sequence[int]) -> list[str]:
+    client, peer, *dialed = (f"http://127.0.0.1:{port}" for port in (client_port, peer_port, *dialed_ports))
+    members = ",".join(f"n{number}={url}" for number, url in enumerate(dialed))
+    return [
+        *("etcd", "--name", f"n{node}", "--data-dir", folder, "--max-txn-ops", "20000"),
+        *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", dialed[node]),
+        *("--listen-client-urls", client, "--advertise-client-urls", client),
+        *("--initial-cluster", members, "--initial-cluster-state", "new"),
+    ]
+
+
+def post(con: http.client.HTTPConnection, path: str, body: dict[str, Any]) -> bytes:
+    con.request("POST", path, json.dumps(body), {"Content-Type": "application/json"})
+    answer = con.getresponse()
+    text = answer.read()
+    if answer.status != 200:
+        raise http.client.HTTPException(f"etcd: {answer.status} {text[:200]!r}")
+    return text
 
 
 class Etcd:
@@ -21,17 +41,8 @@ class Etcd:
     def __init__(self, node: int, ports: list[int], state_dir: str) -> None:
         self.node, self.port = node, free_ports(1)[0]
         Path(state_dir).mkdir(parents=True)
-        peer, client = f"http://127.0.0.1:{ports[node]}", f"http://127.0.0.1:{self.port}"
-        members = ",".join(f"n{number}=http://127.0.0.1:{port}" for number, port in enumerate(ports))
-        self.server = child(
-            [
-                *("etcd", "--name", f"n{node}", "--data-dir", f"{state_dir}/data", "--max-txn-ops", "20000"),
-                *("--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer),
-                *("--listen-client-urls", client, "--advertise-client-urls", client),
-                *("--initial-cluster", members, "--initial-cluster-state", "new"),
-            ],
-            Path(state_dir, "log"),
-        )
+        arguments = etcd_command(node, f"{state_dir}/data", self.port, ports[node], ports)
+        self.server = child(arguments, Path(state_dir, "log"))
         until(lambda: self.writer(999, 1)())
 
     def writer(self, number: int, rows: int) -> Callable[[], None]:
@@ -46,19 +57,11 @@ class Etcd:
             text = base64.b64encode(str(value).encode()).decode()
             puts = [{"key": key, "value": text} for key in keys]
             if rows == 1:
-                self._post(con, "/v3/kv/put", puts[0])
+                post(con, "/v3/kv/put", puts[0])
             else:
-                self._post(con, "/v3/kv/txn", {"success": [{"request_put": put} for put in puts]})
+                post(con, "/v3/kv/txn", {"success": [{"request_put": put} for put in puts]})
 
         return commit
-
-    @staticmethod
-    def _post(con: http.client.HTTPConnection, path: str, body: dict[str, Any]) -> None:
-        con.request("POST", path, json.dumps(body), {"Content-Type": "application/json"})
-        answer = con.getresponse()
-        text = answer.read()
-        if answer.status != 200:
-            raise RuntimeError(f"etcd: {answer.status} {text[:200]!r}")
 
     def close(self) -> None:
         self.server.kill()

@@ -49,6 +49,8 @@ SECTIONS = {
     "disk": Section("disk.py", "--rows 20000 --scale 1 --rounds 1 --statement-rows 2000"),
     "disk-cluster": Section("disk_cluster.py", "--megabytes 30 --scale 1"),
     "sites": Section("sites.py", "--sites 2 --history 200 --collected 2000 --idle-seconds 1"),
+    "faults": Section("faults.py", "--faults kill --seconds 1"),
+    "busy": Section("busy_machine.py", "--seconds 2 --processes 1 --clients 1"),
     "search": Section("search.py", "--rows 10000 --runs 20 --seconds 0 --workloads jsonb exclusion"),
     "routines": Section("routines.py", "--rounds 1 --seconds 0"),
     "lookups": Section("lookups.py", "--rows 2000 --rounds 1 --seconds 0"),
