@@ -53,8 +53,9 @@ class Disk:
         (self.files / "filler").unlink()
 
     def flip_bit(self, pattern):
-        """Flip a bit in the middle of the largest file that matches."""
+        """Flip a bit in the middle of the largest file that matches, and return its path."""
         path = max(self.files.glob(pattern), key=lambda path: path.stat().st_size)
         with path.open("r+b") as file:
             middle = file.seek(path.stat().st_size // 2)
             os.pwrite(file.fileno(), bytes([file.read(1)[0] ^ 1]), middle)
+        return path

@@ -95,10 +95,9 @@ class Machines:
 
     @contextmanager
     def fault(self, name, node):
-        """Inject one of the `FAULTS`, and remove its cause at the end. A flipped bit stays."""
+        """Inject one of the `FAULTS`, and remove its cause at the end. A flipped bit stays; its file is yielded."""
         with ExitStack() as heal:
-            FAULTS[name](self, node, heal.callback)
-            yield
+            yield FAULTS[name](self, node, heal.callback)
 
 
 def _kill(machines, node, later):
@@ -133,7 +132,7 @@ def _fill_disk(machines, node, later):
 
 
 def _flip_bit(machines, node, later):
-    machines.disks[node].flip_bit(machines.TABLE_FILES)
+    return machines.disks[node].flip_bit(machines.TABLE_FILES)
 
 
 def _take_descriptors(machines, node, later):
