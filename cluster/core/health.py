@@ -24,6 +24,9 @@ REPORT_MS: Final = 250
 TRUST_MS: Final = 1500
 """The leader's reply is trusted for so long after the report. Revoked advisory locks stay unavailable for longer."""
 
+PATIENCE_MS: Final = 5000
+"""How long the clients of a sick node wait for it while the other nodes continue."""
+
 
 class Health:
     """The health that one node knows. Any thread may call the methods under "Questions".
@@ -35,6 +38,7 @@ class Health:
         judgements: those of the latest leader, for the members that are not healthy. The dict is never modified.
         progressed_ms: the host's time of the last tick, or of the last progress of the work that prevents ticks.
         is_in_doubt: this node may have lost its locks without knowing it.
+        is_left_behind: the others have continued without this node for `PATIENCE_MS`.
     """
 
     def __init__(self, core: Core) -> None:
@@ -44,7 +48,8 @@ class Health:
         self.reports: dict[int, HealthReport] = {}
         self.judgements: dict[int, Judgement] = {}
         self.progressed_ms = -1
-        self.is_in_doubt = False
+        self.is_in_doubt = self.is_left_behind = False
+        self._absent_since_ms: int | None = None
         self.saves = SaveTimes()
         self.judge = Judge(core)
         self._reported_state = ""
@@ -104,6 +109,13 @@ class Health:
                 self._report_at_ms = c.clock_ms + REPORT_MS
                 c.send(c.leader, self.report_for(c.leader, self.storage))
         self.is_in_doubt = not self._is_in_touch()
+        self.note_absence(c.clock_ms, self.is_excluded(c.id))
+
+    def note_absence(self, now_ms: int, is_absent: bool) -> None:
+        """Record whether the other nodes are continuing without this one."""
+        since_ms = now_ms if self._absent_since_ms is None else self._absent_since_ms
+        self._absent_since_ms = since_ms if is_absent else None
+        self.is_left_behind = is_absent and now_ms >= since_ms + PATIENCE_MS
 
     def _is_in_touch(self) -> bool:
         """Heartbeats alone prove too little, because a slow link can deliver them long after an exclusion."""

@@ -32,10 +32,13 @@ class LongWork:
         c, health = self.core, self.core.health
         if has_progressed:
             health.progressed_ms = now_ms
+        is_stalled = health.is_stalled(now_ms)
+        if is_stalled:
+            health.note_absence(now_ms, c.rule.is_quorum(c.configuration, c.present))
         if c.leader is None or c.phase not in IN_CLUSTER or not c.persistence.has_saved_term:
             return []
         receivers = list(c.leading.progress) if c.role == LEADER else [c.leader]
-        if health.is_stalled(now_ms):
+        if is_stalled:
             is_told, self._told_stall_at_ms = self._told_stall_at_ms == health.progressed_ms, health.progressed_ms
             return [(to, health.report_for(to, STALLED)) for to in receivers if to in health.peers and not is_told]
         if c.role == LEADER:

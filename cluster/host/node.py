@@ -355,6 +355,15 @@ class ClusterNode:
             if self._runtime.proposals.ended_by:
                 raise leaving_error(self._runtime.proposals.ended_by)
             raise no_quorum_error(self.quorum_report())
+        if self._listener.runtime.replica.core.health.is_left_behind:
+            raise NoQuorumError(
+                f"node {self.node_id} is {self.health()}, and the other nodes continue without it",
+                hint="Connect to another node, and run the transaction again.",
+            )
+
+    def is_hung(self) -> bool:
+        """Whether this node has been stalled for so long that its clients should turn to the others."""
+        return self._runtime.replica.core.health.is_left_behind and self.health() == STALLED
 
     def can_commit(self) -> bool:
         """Whether the node has a quorum and is not cut off. Silent members still count towards the quorum."""

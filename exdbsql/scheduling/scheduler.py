@@ -329,6 +329,11 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Input]):
         if not self._is_lost:  # asyncio cannot abort a transport that has closed after it drained its buffer
             self._transport.abort()
 
+    @property
+    def running_request(self) -> int | None:
+        """The number of the request that is being served."""
+        return None if self._running is None else self._executor.request
+
     def let_go(self) -> None:
         """Close the session. This needs neither the event loop nor the pool."""
         self._handler.close()

@@ -47,6 +47,7 @@ EXIT_TIMEOUT_S: Final = 0.5
 """Replaces `CLOSING_TIMEOUT_S` when the program exits."""
 LAST_STATEMENTS_S: Final = 1.0
 """The last wait for statements that cannot be cancelled, such as ALTER CLUSTER STOP or a Python function."""
+HANG_CHECK_S: Final = 1.0
 
 
 class SqlService(Scheduler):
@@ -130,7 +131,22 @@ class SqlService(Scheduler):
         self.address = Address(host, server.sockets[0].getsockname()[1])
         if self.database.replication is not None:
             self.database.replication.sql_addresses.own = str(self.address)
+            self._drop_hung_clients(set())
         return server
+
+    def _drop_hung_clients(self, earlier: set[tuple[object, int | None]]) -> None:
+        """On a hung node, close the connections that are still in the request of the `earlier` check.
+
+        They get no error, because the outcome of a commit is unknown.
+        """
+        assert self.database.replication is not None
+        running: set[tuple[object, int | None]] = set()
+        for link in list(self.links) if self.database.replication.node.is_hung() else ():
+            if (link, link.running_request) in earlier:
+                link.cut_off()
+            elif link.running_request is not None:
+                running.add((link, link.running_request))
+        self.loop.call_later(HANG_CHECK_S, self._drop_hung_clients, running)
 
     @property
     def _is_serving(self) -> bool:
