@@ -63,7 +63,7 @@ class Follower:
             if hint >= 0:
                 self._reply(sender, False, hint)
             return
-        if m.entries and not self._take(m):
+        if m.entries and (self.core.repair.refuses_entries(m.commit) or not self._take(m)):
             return
         match = m.prev_index + len(m.entries)
         self.core.commit_to(min(m.commit, match))
@@ -173,10 +173,12 @@ class Follower:
         if m.log_index <= c.commit and own_term not in (None, m.index_term):
             self._halt(m.log_index, own_term, m.index_term)
             return
-        if m.log_index <= c.commit or own_term == m.index_term:
-            # The log holds it already, and perhaps more that was acknowledged: that must stay.
+        if not c.repair.takes(m.log_index) and (m.log_index <= c.commit or own_term == m.index_term):
             c.commit_to(m.log_index)
             self._snapshot_reply(sender, m, TAKEN)
+            return
+        if m.log_index < c.repair.needed:
+            self._snapshot_reply(sender, m, REFUSED)
             return
         self._unanswered = None
         try:
@@ -201,8 +203,9 @@ class Follower:
         self._snapshot_reply(sender, m, TAKEN)
 
     def tick(self) -> None:
-        """Release a snapshot that its sender has abandoned."""
-        if self.incoming is not None and self.core.now > self.incoming.heard_ms + self.core.config.resume_ms:
+        """Release a snapshot that its sender has abandoned, or that the applied log has overtaken."""
+        c, incoming = self.core, self.incoming
+        if incoming is not None and (c.now > incoming.heard_ms + c.config.resume_ms or incoming.log_index < c.applied):
             self.incoming = None
 
     def flush(self) -> None:

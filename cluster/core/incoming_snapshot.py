@@ -28,6 +28,7 @@ class IncomingSnapshot:
         self.configuration = b""
         self.spool = spool
         self.size = self.heard_ms = 0
+        self.log_index = first.log_index
         self._place = first.log_index, first.index_term
         self._total = MAX_NUMBER
         self._checksums = array("I")

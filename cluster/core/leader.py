@@ -45,6 +45,8 @@ from exdbsql.cluster.core.messages import Heartbeat, HeartbeatReply, SnapshotChu
 from exdbsql.cluster.core.phases import LEADER
 from exdbsql.cluster.core.progress import LARGE_IN_FLIGHT, PROBE, REPLICATE, SNAPSHOT, Progress, Transfer
 from exdbsql.cluster.core.quorum import committed_index
+from exdbsql.schema.errors import Error
+from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
@@ -118,6 +120,7 @@ class Leader:
 
     def stop(self) -> None:
         self.backlog.clear()
+        self.core.repair.transfers.clear()
         self.progress = {}
         self.handing_to = None
         self.core.membership.forget_requests()
@@ -279,11 +282,12 @@ class Leader:
         self._heard(p, m)
         if not p.owes_answer():
             p.moved_ms, p.resend_heartbeats = self.core.now, 1
-        elif self._has_lost(sender, p) and not (p.transfer and p.transfer.rewind()):
+        elif self.has_lost(sender, p) and not (p.transfer and p.transfer.rewind()):
             p.next = p.match + 1 if p.match else min(p.next, m.last_index + 1)
             p.probe()
 
-    def _has_lost(self, node_id: int, p: Progress) -> bool:
+    def has_lost(self, node_id: int, p: Progress) -> bool:
+        """Whether to resend what a follower has not acknowledged."""
         c = self.core
         if node_id in c.sites.ids and p.state != PROBE and c.now < p.moved_ms + c.config.resume_ms:
             return False
@@ -291,7 +295,7 @@ class Leader:
         return p.has_lost(c.now, c.config.heartbeat_ms + (0 if report is None else 2 * report.fastest_save_ms))
 
     def on_snapshot_reply(self, sender: int, m: SnapshotReply) -> None:
-        p = self.progress.get(sender)
+        p = self.core.repair.transfers.get(sender) or self.progress.get(sender)
         if not self._for_me(m.term) or p is None or p.transfer is None or m.log_index != p.transfer.log_index:
             return
         p.heard_ms = self.core.now
@@ -337,6 +341,8 @@ class Leader:
                     self._feed(node_id, p)
             elif node_id in c.grants.holders or not (self._is_spared(node_id, p) and self._may_wait_for_quick()):
                 self._feed(node_id, p)
+        if c.repair.transfers:
+            c.repair.flush()
         self.telling = self._is_site_batch = False
 
     def _site_waits(self, node_id: int, p: Progress) -> bool:
@@ -463,15 +469,15 @@ class Leader:
     def _feed(self, to: int, p: Progress) -> None:
         c, log = self.core, self.core.log
         if p.state == SNAPSHOT:
-            self._feed_snapshot(to, p)
+            self.feed_snapshot(to, p)
             return
         if (p.next <= log.base_index and not self._may_use_backlog(p)) or (
             p.next == 1 and log.last_index and to in c.begin_elsewhere
         ):
-            if c.membership.leaving:
-                return  # this node's state machine stands still already; its successor has the state
-            self._begin_snapshot(p)
-            self._feed_snapshot(to, p)
+            if c.membership.leaving or not c.repair.may_send:
+                return  # its successor has the state
+            self.begin_snapshot(p)
+            self.feed_snapshot(to, p)
         elif p.state == PROBE:
             if not p.waiting:
                 p.waiting = True
@@ -532,7 +538,8 @@ class Leader:
 
     # ---- snapshots ----
 
-    def _begin_snapshot(self, p: Progress) -> None:
+    def begin_snapshot(self, p: Progress) -> None:
+        """Capture the applied state for a follower."""
         index, term, configuration = self.core.snapshot_place()
         p.transfer = Transfer(index, term, _with_head(configuration, self.core.port.pieces()))
         p.state = SNAPSHOT
@@ -543,9 +550,9 @@ class Leader:
         """Start snapshots for followers that may need one, before the state machine becomes unavailable."""
         c = self.core
         for node_id, p in self.progress.items():
-            if node_id in c.present and p.match < c.log.base_index and p.transfer is None:
+            if node_id in c.present and p.match < c.log.base_index and p.transfer is None and c.repair.may_send:
                 p.next = p.match + 1
-                self._begin_snapshot(p)
+                self.begin_snapshot(p)
 
     def _pace_snapshots(self) -> None:
         c = self.core
@@ -555,13 +562,21 @@ class Leader:
             if p.transfer is not None:
                 p.transfer.spent_bytes = 0
 
-    def _feed_snapshot(self, to: int, p: Progress) -> None:
+    def feed_snapshot(self, to: int, p: Progress) -> None:
+        """Send the next chunks, or drop the transfer if they are damaged."""
         c, transfer = self.core, p.transfer
         assert transfer is not None
         for _ in range(PIECES_AT_ONCE):
             if self._is_paced and transfer.spent_bytes >= c.config.snapshot_pace_bytes:
                 return
-            piece = transfer.next_piece()
+            try:
+                piece = transfer.next_piece()
+            except Error as error:
+                if error.sqlstate != DATA_CORRUPTED:
+                    raise
+                c.repair.on_unreadable_snapshot()
+                p.probe()
+                return
             if piece is None:
                 return
             number, data, last = piece

@@ -294,6 +294,16 @@ class HealthReport(NamedTuple):
     judgements: tuple[Judgement, ...]
 
 
+class SnapshotRequest(NamedTuple):
+    """R20: a damaged follower asks for a snapshot at or after `least_index`."""
+
+    cluster: int
+    term: int
+    incarnation: int
+    least_index: int
+    is_blocked: bool
+
+
 Message = (
     Hello
     | Ask
@@ -325,6 +335,7 @@ Message = (
     | LeaderCheckReply
     | Outcomes
     | HealthReport
+    | SnapshotRequest
 )
 
 MESSAGE_KINDS: tuple[type[Message], ...] = (
@@ -359,6 +370,7 @@ MESSAGE_KINDS: tuple[type[Message], ...] = (
     GuardedAppend,
     Outcomes,
     HealthReport,
+    SnapshotRequest,
 )
 """The place in this list is the kind's number on the wire; new kinds go to the end."""
 

@@ -56,7 +56,8 @@ class Persistence:
             c.log.reset(snapshot.log_index, snapshot.term)
             c.commit = c.applied = snapshot.log_index
             c.configurations = [snapshot.configuration]
-            c.port.install(snapshot.chunks, snapshot.log_index)
+            if not saved.has_lost_state:
+                c.port.install(snapshot.chunks, snapshot.log_index)
         elif not saved.entries and marker is not None:
             c.configurations = [Configuration(0, marker.members)]
         # (Else the first entry tells the list that the cluster was founded with; the marker's is a newer one.)

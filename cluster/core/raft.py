@@ -8,6 +8,7 @@ These modules implement the rules of docs/consensus.md:
 - R8, single bootstrap: bootstrap.py
 - R12, current reads: read_index.py and leases.py
 - R19, health: health.py, judge.py and long_work.py
+- R20, repair: repair.py
 
 persistence.py handles a durable node's saved state. sites.py has the rules for learners on slow links.
 
@@ -78,6 +79,7 @@ from exdbsql.cluster.core.ready import (
     SnapshotData,
 )
 from exdbsql.cluster.core.recovery import Recovery
+from exdbsql.cluster.core.repair import Repair
 from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.core.sites import LEADER_TIMEOUT_BEATS, Sites
 from exdbsql.cluster.core.spool import Spool
@@ -181,6 +183,7 @@ class Core:
         self.leading = Leader(self)
         self.following = Follower(self)
         self.recovery = Recovery(self)
+        self.repair = Repair(self)
         self.bootstrap = Bootstrap(self)
         self.membership = Membership(self)
         self.persistence = Persistence(self)
@@ -216,6 +219,7 @@ class Core:
             AppendReply: self.leading.on_append_reply,
             msg.HeartbeatReply: self.leading.on_heartbeat_reply,
             msg.SnapshotReply: self.leading.on_snapshot_reply,
+            msg.SnapshotRequest: self.repair.on_request,
             msg.Join: self.membership.on_join,
             msg.JoinRefused: self.membership.on_join_refused,
             msg.Leave: self.membership.on_leave,
@@ -228,12 +232,12 @@ class Core:
 
     def _begin(self) -> None:
         """Where a start leads: a durable node goes on, one with a marker asks, the others wait (R8)."""
-        marker = self.config.marker
+        marker, saved = self.config.marker, self.config.saved
         if marker is not None:
             self.cluster, self.lineage = marker.cluster, marker.lineage
             self.adopted = marker.configuration
-        if self.persistence.load():
-            self.enter(ASKING if self.rollback.is_log_outdated() else NORMAL)
+        if saved is not None and self.persistence.load():
+            self.enter(ASKING if saved.has_lost_saves or self.rollback.is_log_outdated() else NORMAL)
         elif marker is not None and marker.founding:
             self.bootstrap.resume(marker)
         elif marker is not None:
@@ -255,6 +259,7 @@ class Core:
         self.bootstrap.tick()
         self.recovery.tick()
         self.following.tick()
+        self.repair.tick()
         self.membership.tick()
         self.promise.tick()
         self.lease.tick()
@@ -538,8 +543,25 @@ class Core:
         self.enter(LEFT)
 
     def restore(self, index: int, term: int, configuration: Configuration, pieces: Spool) -> None:
-        """Take a snapshot in place of the log. May raise what the state machine raises; then nothing changed."""
+        """Install a snapshot. May raise what the state machine raises; then nothing changed."""
         self.port.install(pieces, index)
+        self.repair.installed(index)
+        if self.config.durable:
+            self.unsaved_snapshot = SnapshotData(index, term, configuration, pieces)
+        if self.log.term_at(index) == term:
+            self.skip_to(index)
+        else:
+            self.replace_log(index, term, configuration)
+
+    def skip_to(self, index: int) -> None:
+        """Continue after a snapshot that the log covers. The later entries stay, because they were acknowledged (R5)."""
+        self.commit_to(index)
+        self.applied = self.stable = index  # nothing is applied to the new state before it is saved
+        self.unsaved_from = index + 1
+        self.compact_to(index)
+
+    def replace_log(self, index: int, term: int, configuration: Configuration) -> None:
+        """Continue after a snapshot whose last entry the log lacks."""
         was_member = self.id in self.configurations[-1].ids()
         self.log.reset(index, term)
         self.begun.clear()
@@ -547,8 +569,6 @@ class Core:
         self.configurations = [configuration]
         self.special.clear()
         self.unsaved_from = None
-        if self.config.durable:
-            self.unsaved_snapshot = SnapshotData(index, term, configuration, pieces)
         self.refresh()
         self.membership.on_committed(configuration)
         if was_member:

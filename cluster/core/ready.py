@@ -102,6 +102,10 @@ class Saved(NamedTuple):
     outcomes: OutcomeMark | None = None
     spooled: Iterable[bytes] = ()
     """The commands for which `entries` has placeholders (:mod:`exdbsql.cluster.replica.long_log`)."""
+    has_lost_state: bool = False
+    """The chunks of `snapshot` are damaged, so the node needs another one (R20)."""
+    has_lost_saves: bool = False
+    """The saves after these are damaged, so the node recovers under R6 (d)."""
 
 
 class PhaseChanged(NamedTuple):
@@ -174,6 +178,18 @@ class HealthChanged(NamedTuple):
     """The leader's judgements of the members have changed (R19)."""
 
 
+class Blocked(NamedTuple):
+    """R20: damage keeps the node from applying the log until it has received a snapshot."""
+
+    reason: str
+
+
+class Repaired(NamedTuple):
+    """R20: a damaged node has installed a snapshot."""
+
+    log_index: int
+
+
 class Stopped(NamedTuple):
     """All active nodes have asked to stop, and everyone here has heard of it: the host may close everything."""
 
@@ -194,6 +210,8 @@ Event = (
     | Diverged
     | OutcomesDiffer
     | HealthChanged
+    | Blocked
+    | Repaired
     | Stopped
     | Left
 )

@@ -522,6 +522,12 @@ class Runtime:
                 log.error("node %d has diverged and stops serving: %s. %s", self.node_id, reason, remedy)
                 if self.status.phase == HALTED:
                     self.departure.step_out()
+            case core_ready.Blocked(reason):
+                log.error("node %d stops serving until a sound leader repairs it: %s", self.node_id, reason)
+            case core_ready.Repaired(index):
+                log.warning("node %d is repaired from the snapshot of log position %d", self.node_id, index)
+                for node_id in self.connected():  # their shipments may omit rows that this node has lost
+                    self.coordinator.peer_lost(node_id)
             case core_ready.Stopped():
                 self.finish()
             case core_ready.Left():

@@ -14,6 +14,7 @@ import msgpack
 from exdbsql.cluster.core.entries import COMMAND, CONFIG, FENCE, MEETING, RECOVERY, REVOKE, VERDICT, Entry
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import OutcomeMark, VerdictReached
+from exdbsql.cluster.core.repair import DamagedStateError
 from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.core.spool import Spool
 from exdbsql.cluster.features import OUTCOME_HASHES
@@ -54,7 +55,7 @@ class Applier:
         passed: the verdicts from a snapshot that the host has not taken yet.
         stop_index: the position at which the log ends this incarnation, or None.
         detached: the node is leaving, so the state machine gets no further call.
-        missed: the state machine has missed a command or a snapshot for that reason.
+        missed: the state machine has missed a command or a snapshot for that reason, or because of damage.
         fenced: incarnations may have begun or ended since the replica checked its own.
     """
 
@@ -87,6 +88,21 @@ class Applier:
 
     def apply_to(self, last: int) -> None:
         """Apply the committed entries up to `last`."""
+        if self.core.repair.is_paused:
+            return
+        try:
+            self._apply_entries(last)
+        except DamagedStateError as damage:
+            if not self.core.repair.is_possible():
+                raise damage.error from None
+            self.block(self.core.applied + 1, damage.error.message)
+
+    def block(self, index: int, reason: str) -> None:
+        """Apply nothing until a snapshot at or after `index` has replaced the damaged state (R20)."""
+        self.missed = True
+        self.core.repair.block(index, reason)
+
+    def _apply_entries(self, last: int) -> None:
         core = self.core
         while core.applied < last:
             index = core.applied + 1
@@ -214,10 +230,9 @@ class Applier:
             made = Deduplicator.from_wire(duplicates), Agreements.from_wire(agreements)
         except Exception as error:  # noqa: BLE001  invalid data can raise anything
             raise ProtocolError(f"the head of a snapshot cannot be read: {error!r:.100}") from None
-        if self.detached:
-            self.missed = True
-        else:
+        if not self.detached:
             self._machine.restore(rest)
+        self.missed = self.detached
         known, (self.duplicates, self.agreements) = self.agreements.verdicts, made
         if not self.detached:
             self._pass_level()  # statements depend on it before the next command is applied

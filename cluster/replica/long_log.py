@@ -53,6 +53,7 @@ def replay_spooled(core: Core, spooled: Iterable[bytes], replay_to: Callable[[in
         if log.base_index < index <= log.last_index and (placeholder := log.entry(index)).node_id == NOBODY:
             log.replace(index, Entry(*fields))
             replay_to(index)
-            log.replace(index, placeholder)
+            if core.applied >= index:  # a damaged node keeps the entries that it cannot apply
+                log.replace(index, placeholder)
     if core.applied > log.base_index:
         core.compact_to(core.applied)

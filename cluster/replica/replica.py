@@ -66,6 +66,9 @@ class Replica:
         if config.saved is not None:
             self.config = self.core.config = replace(config, saved=None)  # it may be large
             self._unchecked_mark = mark = config.saved.outcomes
+            if config.saved.has_lost_state:
+                self._unchecked_mark = None
+                self.applier.block(max(self.core.applied, 1), "its checkpoint is damaged")
             replay_spooled(self.core, config.saved.spooled, self._replay_to)
             self._replay_to(max(config.saved.committed, 0 if mark is None else mark[0]))
 
@@ -399,6 +402,10 @@ class Replica:
             raise ClusterStoppedError(
                 "this node was told to leave and no longer applies the log: attach it, or start it again"
             )
+        if self.core.repair.needed:
+            raise ClusterError(
+                "this node is damaged and cannot apply its log", hint="Force the recovery of another node."
+            )
         if self.config.hub_only:
             raise ClusterError(
                 "no node could join this one, because it is hub_only", hint="Restart it without hub_only."
@@ -475,7 +482,7 @@ class Replica:
     def _begin_incarnation(self) -> None:
         """Nothing is proposed before the log says that this incarnation of the node may."""
         core = self.core
-        if self.applier.detached:
+        if self.applier.detached or core.repair.needed:
             return
         wish = self._own.wish(self.applier.duplicates, core.config.election_ms)
         if core.role == LEADER:

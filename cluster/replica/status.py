@@ -99,6 +99,8 @@ def status_of(core: Core, caught_up: bool, may_propose: bool, divergence: Outcom
     """
     count = count_of(core)
     waiting_for = _waiting_for(core, caught_up, may_propose, count)
+    if core.repair.needed and core.phase not in ENDED:
+        waiting_for = "a sound leader to repair its damaged files" + (waiting_for and f", and {waiting_for}")
     if divergence is not None:
         waiting_for = f"an operator, because {divergence.reason}. {divergence.remedy.removesuffix('.')}"
     return ReplicaStatus(

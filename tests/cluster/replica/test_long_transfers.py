@@ -39,7 +39,7 @@ def interrupted(folder):
 
 
 def further_snapshots(cluster):
-    with patch.object(Leader, "_begin_snapshot", autospec=True, side_effect=Leader._begin_snapshot) as begin:
+    with patch.object(Leader, "begin_snapshot", autospec=True, side_effect=Leader.begin_snapshot) as begin:
         cluster.heal()
         cluster.run(cluster.all_ready)
         cluster.run(for_ms=100)

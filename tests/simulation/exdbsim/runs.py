@@ -25,6 +25,7 @@ from exdbsim.migration_machine import MigrationMachine
 from exdbsim.placed_exchanges import PlacedDurableExchanges, PlacedExchanges
 from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
+from exdbsim.repairs import Repairs
 from exdbsim.sequence_world import SequenceWorld
 from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
 from exdbsim.star import Star
@@ -71,6 +72,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "star": lambda seed, trace: Star(seed, trace=trace),
     "wildclocks": lambda seed, trace: WildClocks(seed, trace=trace),
     "regrets": lambda seed, trace: Regrets(seed, trace=trace),
+    "repairs": lambda seed, trace: Repairs(seed, trace=trace),
     "cramped": lambda seed, trace: Cramped(seed, trace=trace),
     "paced": lambda seed, trace: Paced(seed, trace=trace),
     "backlogged": lambda seed, trace: Backlogged(seed, trace=trace, disks=seed % 2 == 1),

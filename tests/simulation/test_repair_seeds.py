@@ -1,0 +1,90 @@
+"""A damaged node takes a snapshot and keeps its promises (R20)."""
+
+import pytest
+
+from exdbsim.machine import Model
+from exdbsim.repairs import Repairs
+from exdbsim.runs import first_failure, run_seed
+from exdbsim.world import TIMING
+from exdbsql.cluster.core.phases import NOBODY, NORMAL
+from exdbsql.cluster.core.ready import Blocked, Repaired
+from exdbsql.cluster.core.repair import ATTEMPTS, LOG_FACTOR
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("seeds", [range(20), pytest.param(range(20, 600), marks=pytest.mark.soak)])
+def test_damaged_nodes_are_repaired(seeds):
+    events = [event for seed in seeds for event in run_seed(seed, kind=Repairs).events]
+    assert events.count(Repaired) > len(seeds) and events.count(Blocked) > len(seeds) // 2
+
+
+def drops_the_suffix(replica):
+    core = replica.core
+    core.skip_to = lambda index: core.replace_log(index, core.log.term_at(index), core.configuration)
+
+
+def drops_the_vote(replica):
+    core, skip_to = replica.core, replica.core.skip_to
+    core.skip_to = lambda index: (skip_to(index), setattr(core, "voted_for", NOBODY))
+
+
+def skips_the_entry(replica):
+    replica.applier.block = lambda index, reason: setattr(replica.core, "applied", min(index, replica.core.commit))
+
+
+def calls_the_entry_void(replica):
+    replica.applier.block = replica.core.repair.block
+
+
+def trusts_a_damaged_log(replica):
+    if replica.core.rollback.is_asking:
+        replica.core.enter(NORMAL)
+
+
+@pytest.mark.parametrize(
+    ("breaker", "says"),
+    [
+        (drops_the_suffix, "dropped acknowledged entries"),
+        (drops_the_vote, "forgotten its vote"),
+        (skips_the_entry, "states differ"),
+        (calls_the_entry_void, "void"),
+        (trusts_a_damaged_log, "votes without the entries"),
+    ],
+)
+def test_a_broken_repair_is_caught(breaker, says):
+    assert first_failure(range(40), breaker, says=says, kind=Repairs)
+
+
+def settled(seed):
+    world = Repairs(seed)
+    world.settle()
+    return world, *sorted(world.nodes, key=lambda node: node.replica.core.leader != node.id)
+
+
+def test_damage_that_no_snapshot_removes_causes_few_snapshots():
+    world, _, follower, _ = settled(0)
+    world.damage(follower, 1000)
+    follower.machine.restore = lambda chunks: Model.restore(follower.machine, chunks)
+    world.run_until(world.now + 40_000)
+    assert world.events.count(Repaired) == ATTEMPTS
+
+
+def test_a_cluster_whose_nodes_are_all_damaged_keeps_committing():
+    world, *nodes = settled(0)
+    for node in nodes:
+        world.damage(node, 1000)
+    world.write(nodes[1], 100)
+    world.run_until(world.now + 10_000)
+    assert Repaired not in world.events and {len(node.machine.applied) for node in nodes} == {100}
+
+
+def test_a_blocked_follower_acknowledges_until_its_log_is_full():
+    world, leader, follower = settled(2)
+    world.damage(leader, 1000)
+    world.damage(follower, 1)
+    limit = LOG_FACTOR * TIMING["compact_entries"]
+    world.write(leader, 2 * limit)
+    assert limit // 2 < len(leader.machine.applied) <= len(follower.replica.core.log) <= limit + 6
+    leader.machine.damage = 0
+    world.settle()
+    assert len(follower.machine.applied) == 2 * limit
