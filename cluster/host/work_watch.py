@@ -10,13 +10,13 @@ import time
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryFile
-from threading import Thread
 from typing import Final
 
 from exdbsql.cluster.host.current_reads import clock_s
 from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.cluster.threads.strand import PULSE_S
 from exdbsql.schema.base.disk_sync import sync_data
+from exdbsql.schema.base.supervisor import Task
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -34,7 +34,7 @@ class WorkWatch:
         self._ready_loop, self._folder = ready_loop, folder
         self._seen_ms = self._pulses = 0
         self._computed_s = 0.0
-        self._probe: Thread | None = None
+        self._probe = Task("disk-probe", self._write_probe, ready_loop.strand.supervisor)
         self._disk_has_answered = self._is_stalled = False
         self._timer = asyncio.get_running_loop().call_later(PULSE_S, self._ring)
         ready_loop.strand.pulse = self.pulse
@@ -75,8 +75,7 @@ class WorkWatch:
     def _ask_disk(self) -> None:
         if self._folder is None:
             self._disk_has_answered = True
-        elif self._probe is None or not self._probe.is_alive():
-            self._probe = Thread(target=self._write_probe, name="exdbsql-disk-probe", daemon=True)
+        elif not self._probe.is_running:
             self._probe.start()
 
     def _write_probe(self) -> None:

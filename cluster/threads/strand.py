@@ -6,11 +6,10 @@ save, to a thread and waits. The loop serves clients meanwhile, and the node's o
 """
 
 import asyncio
-import logging
 from collections import deque
 from collections.abc import Callable
 from queue import SimpleQueue
-from threading import Event, Thread, get_ident
+from threading import Event, get_ident
 from time import monotonic
 from typing import Any, Final, TypeVar, cast
 
@@ -18,8 +17,7 @@ from greenlet import getcurrent
 
 from exdbsql.cluster.threads.fibers import Fibers, sleep
 from exdbsql.cluster.threads.request_queue import Call, listener_threads
-
-log = logging.getLogger("exdbsql.cluster")
+from exdbsql.schema.base.supervisor import PROCESS
 
 T = TypeVar("T")
 _Jobs = SimpleQueue[tuple[Callable[[], object], Call] | None]
@@ -36,6 +34,7 @@ class Strand:
 
     Attributes:
         fibers: the fibers of a loop that also serves clients, or None.
+        supervisor: starts the node's threads, and reports the failures of its work.
         wake: has `run` called in this turn of the loop.
         is_busy: in a shared loop, whether work has begun and not ended. Nothing else may use the replica then.
         expects_long: tells whether work may take longer than an election timeout.
@@ -45,6 +44,7 @@ class Strand:
 
     def __init__(self) -> None:
         self.fibers: Fibers | None = None
+        self.supervisor = PROCESS
         self.wake: Callable[[], object] = lambda: None
         self.is_busy = self.has_stepped = False
         self.expects_long: Callable[[], bool] = bool
@@ -88,8 +88,8 @@ class Strand:
             action, arguments = queue.popleft()
             try:
                 action(*arguments)
-            except Exception:
-                log.exception("internal error in the work of a node")
+            except Exception as error:  # noqa: BLE001
+                self.supervisor.report("node", error)
         self._fiber, self.is_busy = None, False
 
     def offload(self, work: Callable[[], T], *, is_long: bool = False) -> T:
@@ -104,7 +104,7 @@ class Strand:
             return work()
         if self._jobs is None:
             jobs = _Jobs()
-            Thread(target=_serve, args=[jobs], name="exdbsql-node", daemon=True).start()
+            self.supervisor.start("node", _serve, jobs)
             self._jobs = jobs
         call = Call()
         self._jobs.put((work, call))

@@ -34,6 +34,8 @@ class _StatusCollector(Collector):
             self._backup(status.backup)
         for exchange in status.exchanges:
             self._exchange(exchange)
+        for task in status.failed_tasks:
+            self._add("task_failures_total", task.failures, "Failures of a background task.", task=task.name)
         for table in status.tables:
             self._table(table)
 

@@ -3,7 +3,6 @@
 import asyncio
 import errno
 import logging
-import threading
 from collections.abc import Iterable
 from concurrent.futures import Future
 from contextlib import closing, suppress
@@ -56,13 +55,12 @@ class HttpService:
         allow_cleartext_passwords: bool = False,
     ) -> None:
         rules = AccessRules(database, authenticator, (address.host, *allowed_hosts), allow_cleartext_passwords)
-        self._workers = Workers(WORKERS, "exdbsql-http-worker")
+        self._workers = Workers(WORKERS, "http-worker", database.engine.supervisor)
         self._routes = Routes(database, rules, self._workers)
         self._certificate = authenticator.policy.certificate
         self._closing = asyncio.Event()
         port: Future[int] = Future()
-        self._thread = threading.Thread(target=self._run, args=(address, port), name="exdbsql-http", daemon=True)
-        self._thread.start()
+        self._thread = database.engine.supervisor.start("http", self._run, address, port)
         try:
             self.address = Address(address.host, port.result())
         except (OSError, UnicodeError) as error:

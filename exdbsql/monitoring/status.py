@@ -30,9 +30,11 @@ from exdbsql.monitoring.status_types import (
     QuorumStatus,
     Status,
     TableStatus,
+    TaskStatus,
 )
 from exdbsql.replication.storage_health import storage_state
 from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.base.supervisor import PROCESS
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey
 
 if TYPE_CHECKING:
@@ -89,7 +91,10 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
     )
     backup = database.backups.schedule
     exchanges = tuple(chain(*statistics.exchanges.values()))
+    failures = PROCESS.failures | database.engine.supervisor.failures
+    tasks = tuple(TaskStatus(name, *failures[name]) for name in sorted(failures))
     if not access.is_superuser(user):
+        tasks = tuple(replace(one, last_error=None) for one in tasks)
         backup = backup and replace(backup, last_file=None, last_error=None)
         exchanges = tuple(replace(one, last_error=None) for one in exchanges)
     return Status(
@@ -103,6 +108,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         health=health,
         backup=backup,
         exchanges=exchanges,
+        failed_tasks=tasks,
         durable=database.storage is not None,
         memory_limit=database.engine.memory_limit,
         table_budget=database.engine.placement.budget,

@@ -174,6 +174,16 @@ class ExchangeStatus:
 
 
 @lazy_dataclass(frozen=True)
+class TaskStatus:
+    """A background task that has failed. Only superusers see the error."""
+
+    name: str
+    failures: int
+    last_failure: float
+    last_error: str | None
+
+
+@lazy_dataclass(frozen=True)
 class Status:
     """The status of one node or standalone database.
 
@@ -188,6 +198,7 @@ class Status:
         table_budget: the bytes beyond which tables move to disk, or None if the database is not durable.
         disk: None until something is on disk.
         discarded_files: the names of the scripts with discarded rows in `state_dir`.
+        failed_tasks: the background tasks of the database and its process that have ever failed.
     """
 
     database: str
@@ -209,4 +220,5 @@ class Status:
     table_budget: int | None = None
     disk: DiskStatus | None = None
     discarded_files: tuple[str, ...] = ()
+    failed_tasks: tuple[TaskStatus, ...] = ()
     health: str = "healthy"

@@ -8,7 +8,6 @@ Nothing here can change an outcome. A node that misses the rehearsal builds when
 """
 
 import logging
-import threading
 from dataclasses import dataclass, field
 from time import monotonic, sleep
 from typing import Any, Final, Protocol
@@ -81,7 +80,10 @@ class BuildService:
                 if key not in self._jobs:
                     job = self._jobs[key] = _Job(node_id, position)
                     self._engine.rehearsals[key] = job.builds
-                    threading.Thread(target=self._run, args=(key, job, plan), name="exdbsql build", daemon=True).start()
+                    try:
+                        self._engine.supervisor.start("build", self._run, key, job, plan)
+                    except RuntimeError:  # The entry builds what was not rehearsed.
+                        del self._jobs[key], self._engine.rehearsals[key]
                 return self._state(key)
             case [str(kind), bytes(key)] if kind == _POLL:
                 return self._state(key)

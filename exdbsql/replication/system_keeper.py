@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import secrets
 from contextlib import suppress
-from threading import Event, Thread
 from time import monotonic
 from typing import TYPE_CHECKING, Any, Final
 
@@ -14,8 +13,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.system import commands, update_counts
 from exdbsql.engine.txn.system.transaction_ids import Assignment, current_ids, lost_id
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.decimal_context import in_own_context
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.supervisor import Task
 from exdbsql.schema.errors import ClusterError, Error
 from exdbsql.schema.model.system_tables import ASSIGNED_IDS, UPDATE_COUNTS
 from exdbsql.schema.types.codec import pack
@@ -28,7 +26,6 @@ OFFLINE_S: Final = 1.0
 FIRST_SWEEP: Final = 10_000
 """The update counts are swept when they exceed this number, and then whenever they have doubled."""
 _POLL_S: Final = 0.05
-_IDLE_POLLS: Final = 20
 
 
 class SystemKeeper:
@@ -43,9 +40,7 @@ class SystemKeeper:
         self._engine, self._replication = engine, replication
         self._offline_since: dict[int, float] = {}
         self._sweep_above = FIRST_SWEEP
-        self._lock, self._closed = new_lock(), Event()
-        self._thread: Thread | None = None
-        self._polls_left = 0
+        self._task = Task("system-tables", self._poll, engine.supervisor)
         if replication is not None:
             replication.log.watch_ids = self._watch_ids
         self._watch_ids()
@@ -125,7 +120,7 @@ class SystemKeeper:
 
     def _sweep(self) -> None:
         for keys in update_counts.stale_counts(self._engine):
-            if self._closed.is_set():
+            if self._task.stopped.is_set():
                 return
             if keys:
                 self._submit(commands.SWEEP, keys)
@@ -139,31 +134,17 @@ class SystemKeeper:
             self._wake()
 
     def _wake(self) -> None:
-        with self._lock:
-            self._polls_left = _IDLE_POLLS
-            if self._thread is None and not self._closed.is_set():
-                self._thread = Thread(target=self._run, name="exdbsql-system-tables", daemon=True)
-                self._thread.start()
+        self._task.start(_POLL_S)
 
-    @in_own_context
-    def _run(self) -> None:
-        while not self._closed.wait(_POLL_S):
-            is_busy = True
-            with suppress(Error):  # The next poll tries again.
-                self.abort_abandoned()
-                if self._count_rows() > self._sweep_above and self._can_submit():
-                    self._sweep()
-                is_busy = bool(current_ids(self._engine).running)
-            with self._lock:
-                self._polls_left = _IDLE_POLLS if is_busy else self._polls_left - 1
-                if not self._polls_left:
-                    self._thread = None
-                    return
+    def _poll(self) -> float | None:
+        with suppress(Error):  # The next poll tries again.
+            self.abort_abandoned()
+            if self._count_rows() > self._sweep_above and self._can_submit():
+                self._sweep()
+            if not current_ids(self._engine).running:
+                return None
+        return _POLL_S
 
     def close(self) -> None:
         """Stop the thread. The node must have left its cluster, so that no command waits."""
-        with self._lock:
-            self._closed.set()
-            thread = self._thread
-        if thread is not None:
-            thread.join()
+        self._task.stop()

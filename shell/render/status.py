@@ -57,6 +57,8 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         yield "On disk", f"{_size(disk['file_bytes'])}, cache {_size(disk['cache_bytes'])}{rate}"
     if status["backup"] is not None:
         yield "Last backup", _backup(status["backup"])
+    for task in status.get("failed_tasks", ()):
+        yield "Failed task", f"{task['name']}, failure {task['failures']}: {task['last_error'] or 'see the log'}"
     for name in status.get("discarded_files", ()):
         yield "Discarded", f"rows are saved in {name}; remove the file when you have checked it"
 

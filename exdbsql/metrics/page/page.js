@@ -53,7 +53,7 @@ function showStatus(status) {
   drawCharts();
 }
 
-function* notices({ ready, why_not_ready, cluster, backup, exchanges, discarded_files }) {
+function* notices({ ready, why_not_ready, cluster, backup, exchanges, discarded_files, failed_tasks }) {
   const offline = cluster?.members.filter((member) => member.state === "offline") ?? [];
   if (!ready) {
     const detail = cluster?.waits_for ? `It waits for ${cluster.waits_for}.` : "";
@@ -65,6 +65,9 @@ function* notices({ ready, why_not_ready, cluster, backup, exchanges, discarded_
   }
   if (discarded_files?.length) {
     yield notice("warn", "This node has discarded rows.", `Check and remove ${discarded_files.join(", ")} in its state_dir.`);
+  }
+  for (const { name, failures, last_error } of failed_tasks ?? []) {
+    yield notice("warn", `Background task ${name} has failed.`, `Failure ${failures}: ${last_error ?? "see the log"}`);
   }
   if (backupHasFailed(backup)) {
     yield notice("warn", `The backup at ${time(backup.last_failure)} failed.`, capitalized(backup.last_error ?? ""));

@@ -81,7 +81,7 @@ class Gate:
         monkeypatch.setattr(builder.Rehearsal, "_run_pass", holding)
 
     def hold_members(self):
-        self.holds = lambda: threading.current_thread().name == "exdbsql build"
+        self.holds = lambda: threading.current_thread().name == "exdbsql-build"
         self.is_open.clear()
 
 
