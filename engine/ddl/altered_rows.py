@@ -47,6 +47,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.placement.sizes import bytes_in_memory
 from exdbsql.engine.txn.altered_table import AlteredTable
+from exdbsql.engine.txn.deferral import deferrable_constraints
 from exdbsql.engine.txn.rebuilds import (
     RowChange,
     build_index,
@@ -174,6 +175,14 @@ class Action:
         return tuple(one for one, names in reads.items() if names and names <= added)
 
     @property
+    def kept_deferrables(self) -> dict[str, str]:
+        """Maps the old names of deferrable constraints to their new ones. No action both drops and adds any."""
+        old = [key.name for key in deferrable_constraints(self.before, self.old)]
+        new = [key.name for key in deferrable_constraints(self.made, self.new)]
+        renamed = zip((one for one in old if one not in new), (one for one in new if one not in old), strict=False)
+        return {one: one for one in old if one in new} | dict(renamed)
+
+    @property
     def changes_bounds(self) -> bool:
         """Whether a row that was routed to the table before the action may no longer belong there."""
         return self.narrowed_by is not None or self.is_detached
@@ -242,8 +251,17 @@ def altered_by(
         if own or not action.is_shared:
             altered.fill(own)
     if own:
-        move_writes(transaction, previous.store, altered.store, change)
+        move_writes(transaction, previous.store, altered.store, change, _still_deferred(action, transaction, altered))
     return altered
+
+
+def _still_deferred(action: Action, transaction: "Transaction", altered: AlteredTable) -> frozenset[str]:
+    """The indexes that own rows may violate until the commit. An action checks those that it adds or converts."""
+    deferred = transaction.deferral.deferred_of(altered.store).intersection(action.kept_deferrables.values())
+    if deferred and (retyped := set(action.new.column_positions(sorted(action.retyped_columns)))):
+        indexes = checked_indexes(action.made, action.new)
+        deferred -= {index.name for index in indexes if retyped.intersection(read_positions(action.new, index))}
+    return deferred
 
 
 def _make_private_table(
@@ -335,8 +353,10 @@ def write_all_rows(
     altered.fill(())
     volatile = volatile_column(action.statement, action.made, action.new)
     change = action.row_change(transaction) if volatile is None else without_value(action.old, volatile)
-    is_large = _is_large(action, transaction, previous)
-    rewrite_rows(transaction, previous, own, store, change, same_key(action.widened_old, action.new), is_large)
+    is_large, deferred = _is_large(action, transaction, previous), _still_deferred(action, transaction, altered)
+    rewrite_rows(
+        transaction, previous, own, store, change, same_key(action.widened_old, action.new), is_large, deferred
+    )
 
 
 def _is_large(action: Action, transaction: "Transaction", table: AlteredTable) -> bool:

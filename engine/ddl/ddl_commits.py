@@ -95,6 +95,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         IntegrityError, DataError: what others committed meanwhile does not fit.
     """
     changes = commits.changes_of(transaction)
+    _check_new_exclusions(transaction, catalog, changes)
     costly = CostlyKeys(changes)
     keys = {store.definition.id: costly.for_entry(store, writes) for store, writes in changes if store.costly_indexes}
     for _ in range(_ROUNDS):
@@ -148,6 +149,14 @@ def _finish(
         version = database.head[0]
         with contextlib.suppress(KeyboardInterrupt, SystemExit):  # further ones only start this again
             database.publish(placed, database.head[1], dots, is_written=True)
+
+
+def _check_new_exclusions(transaction: Transaction, catalog: PrivateCatalog, changes: Changes) -> None:
+    """Check the deferrable exclusion constraints of created tables, whose indexes the later checks do not yet have."""
+    for store, _ in changes:
+        for index in store.exclusions if store.definition.id not in catalog.shared else ():
+            if index.key.deferrable:
+                constraints.check_index(transaction.by_table[store], index, transaction.snapshot)
 
 
 def _check_conflicts(
@@ -215,6 +224,7 @@ def prepare_with_ddl(
 ) -> PreparedCommit:
     """The first of two steps of a commit through the log; as ``Database.prepare_commit``, under no lock."""
     changes = commits.changes_of(transaction)
+    _check_new_exclusions(transaction, catalog, changes)
     replicated, local = commits.split_by_kind(changes)
     resolved = resolve(database, transaction, catalog)
     _check_growth(database, catalog, changes)

@@ -6,7 +6,7 @@ unchanged type. The values are replicated, so all nodes agree (R2). A concurrent
 A cluster rejects these actions on LOCAL and DISTRIBUTED tables, because no node has all their rows.
 """
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -106,8 +106,12 @@ def adding_value(transaction: "Transaction", catalog: "PrivateCatalog", table: T
     return lambda row: accepted((*row[:position], value(transaction), *row[position + 1 :]), transaction)
 
 
-def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStore, position: int) -> None:
+def fill(
+    transaction: "Transaction", catalog: "PrivateCatalog", store: TableStore, position: int, deferred: Container[str]
+) -> None:
     """Give each row that the transaction has written to `store` a value in the new column.
+
+    The `deferred` constraints are not checked.
 
     Raises:
         IntegrityError: the values do not fit.
@@ -117,9 +121,11 @@ def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStor
         overlay: Overlay = transaction.by_table[store]
         for batch in batches_of(overlay.writes):
             overlay.put_many({key: with_value(row) for key, row in yielding(batch.items()) if row is not None})
-        check_indexes(overlay, transaction.snapshot)
+        check_indexes(overlay, transaction.snapshot, deferred)
         for reference in catalog.links.outgoing.get(store, ()):
-            for batch in batches_of(overlay.writes) if reference.key.is_valid else ():
+            for batch in (
+                batches_of(overlay.writes) if reference.key.is_valid and reference.key.name not in deferred else ()
+            ):
                 check_parents(transaction, reference, filter(None, batch.values()))
 
 

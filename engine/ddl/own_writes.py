@@ -1,6 +1,6 @@
 """Carries a transaction's writes over to the private table that its DDL makes. Spilled writes stay on disk."""
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.mvcc.batches import batches_of
@@ -21,8 +21,10 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
 
 
-def move_writes(transaction: "Transaction", old: TableStore, private: TableStore, change: RowChange | None) -> None:
-    """Repeat the writes to `old` in a private table with the same keys, and check them against its indexes."""
+def move_writes(
+    transaction: "Transaction", old: TableStore, private: TableStore, change: RowChange | None, deferred: Container[str]
+) -> None:
+    """Repeat the writes to `old` in a private table with the same keys, and apply `check_indexes`."""
     former = transaction.by_table.get(old) or Overlay(old)
     own, moved = former.writes, _new_overlay(transaction, private, former.is_spilled)
     moved.size = former.size
@@ -32,7 +34,7 @@ def move_writes(transaction: "Transaction", old: TableStore, private: TableStore
         for batch in batches_of(own):
             moved.put_many(dict(moved_writes(old, private, batch, change)))
             give_way()
-    check_indexes(moved, transaction.snapshot)
+    check_indexes(moved, transaction.snapshot, deferred)
 
 
 def rewrite_rows(
@@ -43,6 +45,7 @@ def rewrite_rows(
     change: RowChange,
     keeps_deletions: bool,
     is_large: bool,
+    deferred: Container[str],
 ) -> None:
     """Write the rows of `previous` and `own`, converted, to an empty private table.
 
@@ -65,13 +68,14 @@ def rewrite_rows(
         moved.put_many(writes)
         done += len(seen)
         pacing.pause()
-    check_indexes(moved, transaction.snapshot)
+    check_indexes(moved, transaction.snapshot, deferred)
 
 
-def check_indexes(overlay: Overlay, snapshot: int) -> None:
-    """Raise the error of an index build, if rows that DDL has written do not fit a secondary index."""
+def check_indexes(overlay: Overlay, snapshot: int, deferred: Container[str]) -> None:
+    """Raise the error of an index build, if own rows do not fit a secondary index that is not among `deferred`."""
     for index in overlay.store.checked_indexes:
-        constraints.check_index(overlay, index, snapshot, clash_in_build)
+        if index.name not in deferred:
+            constraints.check_index(overlay, index, snapshot, clash_in_build)
 
 
 def change_counts(transaction: "Transaction") -> dict[TableStore, int]:

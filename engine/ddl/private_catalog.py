@@ -24,6 +24,7 @@ from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.deferral import deferrable_constraints
 from exdbsql.engine.txn.foreign_keys import Reference, relinked
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.sequences import UNUSED, restarted_by
@@ -55,13 +56,16 @@ def execute_privately(
     """
     after = catalog
     for statement, made in single_steps(catalog.dictionary, with_key_last(step, catalog.dictionary)):
-        _refuse_using_for_generated(statement, after.dictionary)
-        check_expressions(after.dictionary, made)
+        before = after.dictionary
+        _refuse_using_for_generated(statement, before)
+        check_expressions(before, made)
         after = _with_sequences(after, _with_tables(transaction, after, statement, made, in_cluster), statement)
         if isinstance(statement, AlterTable) and (table := made.tables.get(statement.name)) is not None:
             position = volatile_column(statement, made, table)
             if position is not None and after.store_of(table) in transaction.by_table:
-                fill(transaction, after, after.store_of(table), position)
+                earlier = deferrable_constraints(before, before.tables[table.name])
+                deferred = {key.name for key in earlier if transaction.deferral.is_deferred(key)}
+                fill(transaction, after, after.store_of(table), position, deferred)
     return catalog if after is catalog else replace(after, steps=(*after.steps, step))
 
 
@@ -114,6 +118,8 @@ def _with_tables(
             own.pop(old.id, None)
             altered.pop(old.id, None)
     for action in actions:
+        if names := action.kept_deferrables:
+            transaction.deferral = transaction.deferral.renamed(names)
         if (table := _after_action(transaction, catalog, action)) is not None:
             own[action.new.id] = table.store
             if action.is_shared:

@@ -154,7 +154,7 @@ def _with_indexes(transaction: Transaction, store: TableStore, made: Dictionary)
     """A copy of a private table to which another transaction has added an index."""
     own = transaction.by_table[store].writes if store in transaction.by_table else {}
     anew = rebuilt(store, store.definition, made, omitting(store.rows_at(), own), 0)
-    move_writes(transaction, store, anew, None)
+    move_writes(transaction, store, anew, None, transaction.deferral.deferred_of(store))
     return anew
 
 

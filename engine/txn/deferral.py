@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.foreign_keys import Reference
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model.table import ForeignKey, UniqueKey
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import ForeignKey, Table, UniqueKey
 from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT, WRONG_OBJECT_TYPE
 
@@ -50,9 +51,21 @@ class Deferral:
             return Deferral({None: deferred})
         return Deferral({**self._said, **dict.fromkeys(names, deferred)})
 
+    def renamed(self, names: Mapping[str, str]) -> "Deferral":
+        """Return the state after constraints have got new names. A former name stays, as other tables may use it."""
+        said = {name: is_deferred for name, is_deferred in self._said.items() if name not in names.values()}
+        return Deferral({**said, **{new: self._said[old] for old, new in names.items() if old in self._said}})
+
 
 AS_DEFINED: Final = Deferral({})
 """Where SET CONSTRAINTS has said nothing: all transactions begin with this one."""
+
+
+def deferrable_constraints(dictionary: Dictionary, table: Table) -> list[Deferrable]:
+    """Return the deferrable keys, exclusion constraints and foreign keys of a table."""
+    exclusions = (index.as_key() for index in dictionary.indexes_of(table.name) if index.exclusion)
+    keys: list[Deferrable] = [*table.uniques, *exclusions, *table.foreign_keys]
+    return [key for key in keys if key.deferrable]
 
 
 def named_constraints(

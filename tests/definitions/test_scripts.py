@@ -71,7 +71,9 @@ def test_across_nodes_that_lag(file: Path) -> None:
     assert replicated_rows(nodes[0]) == replicated_rows(nodes[1]) == replicated_rows(nodes[2])
 
 
-@pytest.mark.parametrize("name", ["several_alter_actions", "settings_in_alter_table", "renamed_labels"])
+@pytest.mark.parametrize(
+    "name", ["several_alter_actions", "settings_in_alter_table", "renamed_labels", "ddl_beside_deferred_checks"]
+)
 def test_other_nodes_get_the_result_of_a_transcript(name: str) -> None:
     nodes = [node.database for node in model.ModelLog(lags=False).nodes]
     with nodes[0].connect() as con:

@@ -11,7 +11,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.deferral import named_constraints
-from exdbsql.engine.txn.foreign_key_checks import left_behind
+from exdbsql.engine.txn.foreign_key_checks import left_behind, orphaned_values
 from exdbsql.engine.txn.foreign_keys import Reference, Value
 from exdbsql.engine.txn.large.spilling import MOST_KEYS
 from exdbsql.engine.txn.lock_needs import row_changes, rows_of
@@ -21,7 +21,7 @@ from exdbsql.engine.txn.waivers import is_enforced, waive, waivers_of
 from exdbsql.engine.txn.writes.rows import Changed
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.lock_modes import KEY_SHARE
-from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.model.partition_references import all_copies
 from exdbsql.schema.model.table import UniqueKey
 
@@ -141,6 +141,33 @@ def check_all(txn: Transaction, references: Iterable[Reference]) -> None:
             for changes in row_changes(txn, store):
                 gone = {one.parent_value(old): row for _, old, row in changes if old}
                 check_children(txn, one, {v: row for v, row in gone.items() if not (one.is_null(v) or v in waived)})
+            if reference.key.is_valid and (former := _references_before_copy(txn, store)) is not None:
+                rows = (row for row in txn.scan_in_batches(reference.child) if read(row) not in waived)
+                _check_new_orphans(txn, reference, rows, former)
+
+
+def _references_before_copy(txn: Transaction, store: TableStore) -> Sequence[Reference] | None:
+    """If DDL has copied a table, the foreign keys to its original. The copy lacks the rows that were replaced before."""
+    table_id = store.definition.id
+    if store.definition.is_temporary:
+        if (before := txn.temporary_before) is not None and (origin := before.own.get(table_id, store)) is not store:
+            return before.links.incoming.get(origin, ())
+    elif txn.catalog is not None and (altered := txn.catalog.altered.get(table_id)) and altered.unbuilt is None:
+        return txn._database.links.incoming.get(altered.origin, ())
+    return None
+
+
+def _check_new_orphans(
+    txn: Transaction, reference: Reference, rows: Iterable[Row], former: Iterable[Reference]
+) -> None:
+    """Raise 23503 if a row references a missing value, unless an earlier transaction has waived its check."""
+    values = filterfalse(reference.is_null, map(reference.child_value, yielding(rows)))
+    missing = {value for value in values if reference.parent_key_seen(txn, value) is None}
+    for one in former if missing else ():
+        if one.child.definition.id == reference.child.definition.id:
+            missing -= orphaned_values(one, one.child.rows_at())
+    if missing:
+        raise reference.remaining_child(missing.pop())
 
 
 def set_constraints(txn: Transaction, names: Sequence[str] | None, *, deferred: bool) -> None:
