@@ -1,15 +1,25 @@
 """The accepted differences from PostgreSQL. Keep each predicate narrow, and delete it with its cause."""
 
 import re
+from collections import Counter
 from dataclasses import dataclass
 
 from . import values
-from .sessions import Outcome
+from .sessions import Outcome, Session
 
 KNOWN = []
 ROW_ERRORS = ("21000", "22", "23", "44000", "P0001")
 DEFAULT_SURVIVES_NEW_TYPE = {*values.NUMBERS, "text", "character varying(200)"}
 """Between other types, the text of a default can silently give another value, so programs drop the default first."""
+FOREIGN_KEYS = """
+SELECT conname, confdeltype IN ('c', 'n'), format('SELECT %I FROM %s WHERE %1$I IS NOT NULL EXCEPT SELECT %3$I FROM %s',
+                                                  child.attname, conrelid::regclass, parent.attname, confrelid::regclass)
+FROM pg_constraint JOIN pg_class ON pg_class.oid = conrelid
+JOIN pg_attribute child ON child.attrelid = conrelid AND conkey = ARRAY[child.attnum]
+JOIN pg_attribute parent ON parent.attrelid = confrelid AND confkey = ARRAY[parent.attnum]
+WHERE relname = '{}'
+"""
+"""The foreign keys of a table: the name, whether a deletion has an action, and a query for the orphans."""
 
 
 @dataclass
@@ -20,6 +30,8 @@ class Difference:
     steps: list[str]
     earlier: Outcome | None
     """The first outcome of the same query in the same old snapshot."""
+    session: Session
+    """The program's session in exdbsql."""
 
 
 def known(predicate):
@@ -115,3 +127,52 @@ def name_of_copied_key(d):
     """LIKE names a key after its columns. PostgreSQL uses the names that they had when the original was created."""
     missing = re.match(r'constraint "(t\d+)_.*_key\d*" .* does not exist', d.actual.message)
     return missing and re.search(rf"(?s) RENAME .*(TABLE|PARTITION) {missing[1]} ", "\n".join(d.steps[:-1]))
+
+
+@known
+def action_before_check(d):
+    """Referential actions precede all checks (docs/definitions.md). In PostgreSQL, the order of the rows decides."""
+    if d.expected.sqlstate != "23503" or d.actual.sqlstate:
+        return False
+    if remaining := re.match(r'update or delete .* constraint "(.+)" on table "(.+)"', d.expected.message):
+        name, table = remaining.groups()
+    elif re.match(r"MERGE .* THEN DELETE", d.statement):
+        table, name = re.findall(r'"(.+?)"', d.expected.message)[:2]
+    else:
+        return False
+    d.session.require("RESET ROLE")  # Policies could hide rows. The runner undoes this, or ends the program.
+    keys = d.session.require(FOREIGN_KEYS.format(table))
+    has_action = any(acts == b"t" for _, acts, _ in keys)
+    return has_action and [d.session.require(query.decode()) for key, _, query in keys if key.decode() == name] == [[]]
+
+
+@known
+def row_moved_by_merge(d):
+    """A fault of PostgreSQL 15: its transition tables have the row as deleted and inserted (docs/triggers.md)."""
+    program = "\n".join(d.steps)
+    if d.statement != "TABLE audit" or "PARTITION BY" not in program:
+        return False
+    transaction = program.rpartition("\nBEGIN")[2] if d.steps[-1] == "COMMIT" else d.steps[-1]
+    if not re.search(r"MERGE .* UPDATE SET (.*, )?part = ", transaction):
+        return False
+    watched = {event.encode() for event in re.findall(r"AFTER (\w+) ON \S+ REFERENCING", program)}
+    expected, actual = Counter(d.expected.rows), Counter(d.actual.rows)
+    missing, extra = ({event for event, _ in rows} for rows in (expected - actual, actual - expected))
+    return not d.actual.sqlstate and missing <= watched - {b"UPDATE"} and extra <= watched & {b"UPDATE"}
+
+
+@known
+def foreign_key_to_own_partition(d):
+    """PostgreSQL 15 takes its own use of the referenced partition for an active query (docs/partitions.md)."""
+    used = re.match(r'cannot ALTER TABLE "(\w+)" because it is being used by active queries', d.expected.message)
+    key = used and re.match(rf"ALTER TABLE (\S+) ADD .* REFERENCES ((other\.)?{used[1]}) ", d.statement)
+    if not key or d.actual.sqlstate:
+        return False
+    return d.session.require(f"SELECT FROM pg_partition_ancestors('{key[2]}') WHERE relid = '{key[1]}'::regclass")
+
+
+@known
+def literal_compared_with_composite(d):
+    """The literal takes the composite type (docs/sql.md). PostgreSQL reads it as a `record`, which has no input."""
+    is_read = not d.actual.sqlstate or d.actual.message.startswith("malformed record literal")
+    return d.expected.message.startswith("input of anonymous composite types") and is_read

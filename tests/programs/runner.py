@@ -96,6 +96,8 @@ class Runner:
 
     def _statement(self, step):
         pair = reference, tested = self._pair("main", self._current)
+        if not reference.is_aborted:  # PostgreSQL's plan for `NEW.c := '1'` would outlive a change of the type of c.
+            reference.require("DISCARD PLANS")
         expected, actual = reference.run(step), tested.run(step)
         self._counts["statements"] += 1
         self._counts["succeeded"] += not actual.sqlstate
@@ -115,7 +117,8 @@ class Runner:
             raise Failure("internal error", f"{detail}\n{actual.message}")
         if expected == actual:
             return True
-        if known := explain(Difference(statement, expected, actual, self.steps, earlier)):
+        tested = self._session("main", self._current, self._target)
+        if known := explain(Difference(statement, expected, actual, self.steps, earlier, tested)):
             self._counts[f"known difference: {known}"] += 1
             return False
         kind = (

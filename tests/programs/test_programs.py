@@ -45,6 +45,19 @@ def test_a_seed_determines_the_program_and_other_rows_are_noticed(postgresql):
     assert (steps[-1], failure.kind) == ("COMMIT", "difference in TABLE: result for result")
 
 
+@pytest.mark.slow
+def test_an_accepted_deletion_is_explained_only_without_orphans(postgresql):
+    setup = [
+        "CREATE TABLE p (id int PRIMARY KEY)",
+        "CREATE TABLE c (a int REFERENCES p ON DELETE CASCADE, b int REFERENCES p)",
+        "INSERT INTO p VALUES (1), (2); INSERT INTO c VALUES (2, 1)",
+    ]
+    orphan = "SET session_replication_role = replica; INSERT INTO c VALUES (NULL, 9); RESET session_replication_role"
+    with closing(Comparison(postgresql, servers.Target("node"))) as comparison:
+        assert comparison.replay([*setup, "DELETE FROM p"])[1] is None
+        assert comparison.replay([*setup, orphan, "DELETE FROM p"])[1].kind == "difference in DELETE: result for 23503"
+
+
 def test_shrinking_keeps_only_the_needed_steps():
     steps = [f"DELETE FROM t{number}" for number in range(100)]
     needed = [steps[3], steps[40], steps[41]]

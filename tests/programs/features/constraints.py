@@ -21,7 +21,10 @@ def create_index(g):
 
 @feature(0.7)
 def change_index(g):
-    [index] = g.lookup(r"SELECT oid::regclass::text FROM pg_class WHERE oid >= 16384 AND relname ~ '^i\d+$'")
+    [index] = g.lookup(
+        r"SELECT oid::regclass::text FROM pg_class WHERE oid >= 16384 AND relname ~ '^i\d+$'"
+        " AND NOT pg_is_other_temp_schema(relnamespace)"
+    )
     return g.choice([f"DROP INDEX {index}", f"ALTER INDEX {index} RENAME TO {g.name('i')}"])
 
 
