@@ -4,21 +4,25 @@ Its scans read the tables as they were when it was opened. Its locks and volatil
 fetches the row, and a rollback undoes them with that statement. It cannot outlive its transaction.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
-from itertools import islice
-from sys import maxsize
-from typing import Any
+from itertools import chain, islice
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.codegen.function import in_numeric_context
+from exdbsql.engine.query.prepared import PreparedStatement
 from exdbsql.engine.query.runtime.pipelines import in_turn
 from exdbsql.engine.query.runtime.row_locks import Run, with_row_locks
+from exdbsql.engine.query.runtime.spilling.row_file import buffered
+from exdbsql.engine.query.runtime.spilling.work_area import work_area
 from exdbsql.engine.txn.detached_reads import SnapshotPin
 from exdbsql.engine.txn.statement_start import StatementStart
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
+
+_BATCH_ROWS: Final = 2000
 
 
 class OpenQuery:
@@ -30,14 +34,19 @@ class OpenQuery:
     """
 
     def __init__(
-        self, txn: Transaction, run: Run, values: tuple[Any, ...], tables: Collection[str], has_effects: bool
+        self, txn: Transaction, run: Run, values: tuple[Any, ...], tables: Collection[str], statement: PreparedStatement
     ) -> None:
         self._pin = SnapshotPin(txn._database, txn.snapshot)
-        self.tables, self.has_more, self.has_effects = tables, True, has_effects
+        self.tables, self.has_more, self.has_effects = tables, True, bool(statement.has_effects.get())
+        self._reads_disk = statement.reads_disk(txn)
         self._txn, self._start = txn, StatementStart(txn)
         self._rows: Iterator[Row] | None = in_turn(partial(run, txn, values))
         self._start.opened_by = txn.given_values.current_user
         self._pin.hold()
+
+    def batch_size(self, wanted: int) -> int:
+        """How many of the wanted rows to fetch at a time. The effects of one request belong to one statement."""
+        return wanted if self.has_effects else min(wanted, _BATCH_ROWS)
 
     def fetch(self, count: int) -> list[Row]:
         """Compute the next `count` rows, or the rest. Raises 55000 if the query is running, or has failed or ended."""
@@ -55,10 +64,16 @@ class OpenQuery:
             self.close()
         return batch
 
+    def rest(self, first: Iterable[Row], fetch: Callable[["OpenQuery", int], list[Row]]) -> Sequence[Row]:
+        """Return `first` and all remaining rows. Many rows from disk go to a temporary file."""
+        batches = iter(lambda: fetch(self, _BATCH_ROWS) if self.has_more else None, None)
+        rows = chain(first, chain.from_iterable(batches))
+        return buffered(work_area(self._txn), rows) if self._reads_disk else list(rows)
+
     def release_tables(self) -> None:
         """Let DDL change the tables of a query without effects, by computing its remaining rows now."""
         if self.tables and self._rows is not None and not self.has_effects:
-            self._rows, self.has_more, self.tables = iter(self.fetch(maxsize)), True, ()
+            self._rows, self.has_more, self.tables = iter(self.rest((), OpenQuery.fetch)), True, ()
 
     def close(self) -> None:
         """Release the snapshot and the query's memory."""

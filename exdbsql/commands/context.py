@@ -193,8 +193,8 @@ class CommandSession(Protocol):
     def run(self, sql: str, parameters: Parameters = None) -> Answer:
         """Execute one statement."""
 
-    def open_query(self, sql: str, parameters: Parameters, *, scrolls: bool = False, holds: bool = False) -> Answer:
-        """Like `run`, for a cursor. In a transaction block, a query with effects computes no row yet."""
+    def open_query(self, sql: str, parameters: Parameters, *, scrolls: bool = False) -> Answer:
+        """Like `run`, for a cursor. In a transaction block, a query with effects or settings computes no row yet."""
 
     def notice(self, text: str, level: str = "") -> None:
         """Queue a notice for the client."""

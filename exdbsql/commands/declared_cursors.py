@@ -1,11 +1,11 @@
 """SQL cursors: DECLARE, FETCH, MOVE and CLOSE.
 
 DECLARE starts the query. If the session streams its results, FETCH computes the rows of a large result. A SCROLL cursor
-stores all rows at once. A cursor with neither SCROLL nor NO SCROLL can move backward while it has the rows that it has
+keeps all its rows. A cursor with neither SCROLL nor NO SCROLL can move backward while it has the rows that it has
 passed. Every cursor is insensitive. A query that has effects or reads settings computes only the fetched rows.
 
 A cursor closes with its transaction. A cursor WITH HOLD survives COMMIT until CLOSE or the end of the session.
-COMMIT stores its remaining rows if they have effects, or if an error in them would have to undo writes.
+COMMIT stores its remaining rows if they are computed on demand, or if an error in them would have to undo writes.
 """
 
 from __future__ import annotations
@@ -232,18 +232,17 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
     if not block.autocommitting:
         plan = partial(session.try_plan, parameters=statement.parameters)
         query = keyed_query(statement.query, planned.shape, session.names, plan, in_routine=False)
-    shape, first, _, more = session.open_query(
-        query.sql, statement.parameters, scrolls=bool(statement.scroll), holds=statement.hold
-    )
+    shape, first, _, more = session.open_query(query.sql, statement.parameters, scrolls=bool(statement.scroll))
     if query.plan is not None and shape.columns:
         shown = shape.columns[: len(planned.shape.columns or ())]
         shape = planned.shape if shown == planned.shape.columns else Shape(shape.kind, shown)
     backward = statement.scroll is not False
-    rows = ResultRows(first or [], more, _history_bytes(session, statement) if backward and more else 0)
+    history = _history_bytes(session, statement) if backward and more else 0
+    rows = ResultRows(first or [], more, history, scrolls=bool(statement.scroll))
     if isinstance(more, FilePages):
         rows = ResultRows.complete(more.rows)
-    elif statement.scroll and more is not None:
-        session.run_cancellable(rows.load, ALL, ALL)
+    elif statement.scroll and rows.query and rows.query.has_effects:
+        session.run_cancellable(rows.load_all)
     block.cursors[statement.name] = OpenCursor(
         statement.text,
         shape,

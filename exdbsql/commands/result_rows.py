@@ -1,6 +1,7 @@
 """Gives cursors and portals access by position to a result that may arrive in batches."""
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final, cast
 
 from exdbsql.common.result import NextPage, Row
@@ -12,7 +13,6 @@ from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types.value_size import memory_size
 
 _SAMPLE_ROWS: Final = 16
-_BATCH_ROWS: Final = 2000
 
 
 @lazy_dataclass(frozen=True)
@@ -23,8 +23,7 @@ class OnDemand:
     fetch: Callable[[OpenQuery, int], list[Row]]
 
     def __call__(self, count: int = 1) -> list[Row] | None:
-        count = count if self.query.has_effects else min(count, _BATCH_ROWS)
-        return self.fetch(self.query, count) if self.query.has_more else None
+        return self.fetch(self.query, self.query.batch_size(count)) if self.query.has_more else None
 
 
 @lazy_dataclass()
@@ -47,16 +46,20 @@ class ResultRows:
 
     Args:
         history_bytes: rows that have been passed are kept until the result exceeds this size. None keeps all.
+        scrolls: whether a query on demand is stored whole at that size, so that no row is discarded.
 
     Attributes:
         kept: the rows from position `start` on.
         more: gives the next batch; None after the last.
     """
 
-    __slots__ = ("_room", "kept", "more", "start")
+    __slots__ = ("_room", "_scrolls", "kept", "more", "start")
 
-    def __init__(self, rows: list[Row], more: NextPage | None = None, history_bytes: int | None = 0) -> None:
+    def __init__(
+        self, rows: list[Row], more: NextPage | None = None, history_bytes: int | None = 0, *, scrolls: bool = False
+    ) -> None:
         self.kept, self.start, self.more, self._room = rows, 0, more, history_bytes
+        self._scrolls = scrolls
 
     @classmethod
     def complete(cls, rows: Sequence[Row]) -> "ResultRows":
@@ -76,11 +79,19 @@ class ResultRows:
         """The query, if it runs on demand."""
         return self.more.query if isinstance(self.more, OnDemand) else None
 
+    @property
+    def is_unstarted_stream(self) -> bool:
+        """Whether a stream waits for its first fetch."""
+        return self.is_pending and self.query is None and not len(self)
+
     def load(self, end: int, wanted: int) -> None:
         """Compute the rows before position `end`. At least the last `wanted` of them stay available."""
-        try:
+        with self._computing():
             while self.more is not None and len(self) < end:
                 if self._room is not None and self._room <= 0 and (passed := len(self.kept) - wanted) > 0:
+                    if self._scrolls:
+                        self.load_all()
+                        break
                     del self.kept[:passed]
                     self.start += passed
                 batch = self.more(min(end, 2**62) - len(self)) if isinstance(self.more, OnDemand) else self.more()
@@ -90,6 +101,26 @@ class ResultRows:
                     self.kept += batch
                     if self._room is not None and self._room > 0:
                         self._room -= _estimated_size(batch)
+
+    def load_all(self) -> None:
+        """Compute and keep the remaining rows."""
+        if not isinstance(more := self.more, OnDemand) or more.query.has_effects:
+            self.load(2**62, 2**62)
+        else:
+            with self._computing():
+                self.kept, self.more = cast(list[Row], more.query.rest(self.kept, more.fetch)), None
+
+    def detach(self) -> None:
+        """Compute what needs the transaction or its settings: a query on demand, or the start of a stream."""
+        if self.query is not None:
+            self.load_all()
+        elif self.is_unstarted_stream:
+            self.load(1, 1)
+
+    @contextmanager
+    def _computing(self) -> Iterator[None]:
+        try:
+            yield
         except BaseException:
             self.kept.clear()
             self.start, self.more = 0, _failed

@@ -82,13 +82,14 @@ class Execution:
                     check_outside_block(session, statement.text)
             if portal.limit > 0 and statement.plan is not None and (is_last or not self._block.autocommitting):
                 session.streams.demand = portal.limit
+                session.streams.follows_settings = portal.cursor is not None and not self._block.autocommitting
             is_complete = self._executor.run(statement.text, portal.values, portal.is_small, finish, portal)
         except Error as error:
             statement.locate(error)
             self._drop_warning_of_begin(statement)
             raise
         finally:
-            session.streams.demand = None
+            session.streams.demand, session.streams.follows_settings = None, False
         if not is_complete:
             self._send_rest(portal)
 
@@ -194,7 +195,7 @@ class Execution:
         while len(output.buffer) < CHUNK_BYTES:
             streams.check_sending()
             at = portal.position
-            wanted = end - at if rows.query else 1
+            wanted = rows.query.batch_size(end - at) if rows.query else 1
             rows.load(min(at + wanted, end), wanted)
             if at >= (stop := min(end, len(rows))):
                 streams.end_sending(portal.statement.text)

@@ -108,12 +108,12 @@ class Pipeline:
             if not outer:
                 running.started = 0.0
 
-    def open_query(self, sql: str, parameters: Parameters, *, scrolls: bool = False, holds: bool = False) -> Answer:
-        """Like `run`, for a cursor. In a transaction block, a query with effects computes no row yet."""
+    def open_query(self, sql: str, parameters: Parameters, *, scrolls: bool = False) -> Answer:
+        """Like `run`, for a cursor. In a transaction block, a query with effects or settings computes no row yet."""
         outer, self.streams.demand = self.streams.demand, None if self._block.autocommitting else 0
         was_enabled = self.streams.is_enabled
         self.streams.is_enabled &= not scrolls  # It keeps all rows, and only a complete result can be a file.
-        self.streams.follows_settings = not (scrolls or holds)
+        self.streams.follows_settings = not self._block.autocommitting
         try:
             return self.run(sql, parameters)
         finally:

@@ -8,10 +8,11 @@
 5. The snapshot is released after the last row, after an error, when the answer is dropped and when the session ends.
 
 A query with effects instead runs whole, or as an `OpenQuery` if a cursor or a portal limits its rows.
+If the query of a cursor reads settings, the first fetch computes the first batch, and its settings apply to all rows.
 """
 
 from collections.abc import Iterator, Sequence
-from contextvars import copy_context
+from contextvars import Context, copy_context
 from decimal import getcontext
 from itertools import islice
 from time import perf_counter
@@ -23,6 +24,7 @@ from exdbsql.commands.result_rows import OnDemand
 from exdbsql.common.result import Row
 from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.open_query import OpenQuery
+from exdbsql.engine.query.runtime.pipelines import in_turn
 from exdbsql.engine.query.variants import Run
 from exdbsql.engine.txn.detached_reads import SnapshotPin, reader_of
 from exdbsql.engine.txn.transaction import Transaction
@@ -73,6 +75,11 @@ def _is_small(planned: PlannedStatement, transaction: Transaction) -> bool:
     return rows <= BATCH_ROWS and not planned.statement.unbounded_columns.get()
 
 
+def _measured_columns(planned: PlannedStatement, transaction: Transaction) -> Sequence[int]:
+    statement = planned.statement
+    return (statement.wide_columns if statement.reads_disk(transaction) else statement.unbounded_columns).get() or ()
+
+
 class RowStream:
     """A suspended query.
 
@@ -87,12 +94,13 @@ class RowStream:
         pin: SnapshotPin,
         rows: Iterator[Row],
         measured: Sequence[int],
+        first: list[Row],
     ) -> None:
-        self.first: list[Row] = []
+        self.first = first
         self._guard, self._pin, self._measured = guard, pin, measured
         self._query: tuple[Iterator[Row], PlannedStatement] | None = rows, planned
         self._has_more = True
-        self._in_context = copy_context().run  # the DateStyle stays that of the start
+        self._context: Context | None = copy_context() if first else None
 
     def next_batch(self) -> list[Row] | None:
         """The next rows, or None after the last. An error fails the session's transaction and ends the stream."""
@@ -103,9 +111,9 @@ class RowStream:
         started, guard, (rows, planned), measured = perf_counter(), self._guard, self._query, self._measured
         try:
             if guard.running.thread > 0:  # FETCH takes several batches as one statement
-                taken: tuple[list[Row], bool] = self._in_context(_take_batch, rows, measured)
+                taken = self._take(rows, measured)
             else:
-                taken = guard.run_cancellable(self._in_context, _take_batch, rows, measured)
+                taken = guard.run_cancellable(self._take, rows, measured)
         except BaseException:
             self.close()
             raise
@@ -114,6 +122,13 @@ class RowStream:
             self.close()
         planned.usage.add_rest(len(batch), perf_counter() - started)
         return batch
+
+    def _take(self, rows: Iterator[Row], measured: Sequence[int]) -> tuple[list[Row], bool]:
+        """The DateStyle stays that of the first batch."""
+        if self._context is None:
+            is_own = type(getcontext()) is NumericContext
+            self._context = copy_context() if is_own else self._guard.in_own_context(copy_context)
+        return self._context.run(_take_batch, rows, measured)
 
     def close(self) -> None:
         """Release the snapshot, the query's memory and its plan, which keeps the rows of a dropped table."""
@@ -130,7 +145,7 @@ class Streams:
     Attributes:
         is_enabled: whether an answer may lack rows. Only a caller that fetches the rest may set this.
         demand: how many rows a cursor or portal wants at first from the next query, or None for all.
-        follows_settings: whether the next query belongs to a cursor whose rows get the settings of each FETCH.
+        follows_settings: whether the next query belongs to a cursor or portal that gets the settings of its fetches.
         is_sending: whether the current statement is still delivering a stream to the client.
     """
 
@@ -142,19 +157,27 @@ class Streams:
         self._open: WeakSet[RowStream] | None = None
 
     def open(self, planned: PlannedStatement, whole: Run, transaction: Transaction, values: Any) -> Any:
-        """Return the first `demand` rows of a query with effects and its `OnDemand`, or else the result of `whole`."""
+        """Return the first `demand` rows and an `OnDemand`, a stream that waits, or else the result of `whole`."""
         has_effects = bool(planned.statement.has_effects.get())
-        is_lazy = has_effects or (self.follows_settings and not self._streams_tables(planned, transaction))
+        is_lazy = has_effects or self.follows_settings
         if not is_lazy or (run := planned.on_demand(transaction, fetches_now=bool(self.demand))) is None:
             return whole(transaction, values)
+        if not has_effects and (stream := self._stream_of_tables(planned, transaction)):
+            return whole(transaction, values) if self.demand else self._deferred(planned, stream, transaction, values)
         run = with_output_forms(run, [column.type for column in planned.statement.columns or ()], is_lazy=True)
-        query = OpenQuery(transaction, run, values, planned.tables, has_effects)
-        return query.fetch(self.demand) if self.demand else [], OnDemand(query, self.fetch)
+        query = OpenQuery(transaction, run, values, planned.tables, planned.statement)
+        return query.fetch(query.batch_size(self.demand)) if self.demand else [], OnDemand(query, self.fetch)
 
-    def _streams_tables(self, planned: PlannedStatement, transaction: Transaction) -> bool:
+    def _stream_of_tables(self, planned: PlannedStatement, transaction: Transaction) -> Run | None:
         """Unlike an `OpenQuery`, a stream need not store a large result before DDL."""
         is_large = self.is_enabled and bool(planned.tables) and not _is_small(planned, transaction)
-        return is_large and planned.statement.stream.get() is not None
+        return planned.statement.stream.get() if is_large and transaction.catalog is None else None
+
+    def _deferred(self, planned: PlannedStatement, run: Run, transaction: Transaction, values: Any) -> RowStream:
+        reader = reader_of(transaction, planned.tables | LARGE_OBJECT_TABLES)
+        reader.began_at = transaction.now()
+        rows = in_turn(lambda: planned.spool(reader, values) if (found := run(reader, values)) is None else found)
+        return self._suspended(planned, transaction, rows, [])
 
     def fetch(self, query: OpenQuery, count: int) -> list[Row]:
         """Compute rows of an open query, as a statement or as a part of the running one."""
@@ -183,9 +206,7 @@ class Streams:
     def _start(
         self, planned: PlannedStatement, run: Run, transaction: Transaction, values: Any
     ) -> list[Row] | RowStream | None:
-        statement = planned.statement
-        columns = statement.wide_columns if statement.reads_disk(transaction) else statement.unbounded_columns
-        measured = columns.get() or ()
+        measured = _measured_columns(planned, transaction)
         if transaction.by_table and any(store.name in planned.tables for store in transaction.by_table):
             # A reader copies the writes. That would make a long transaction with many small queries quadratic.
             if (rows := run(transaction, values)) is None:
@@ -200,11 +221,13 @@ class Streams:
             return None
         rows = iter(rows)
         batch, has_more = _take_batch(rows, measured)
-        if not has_more:
-            return batch
+        return self._suspended(planned, transaction, rows, batch) if has_more else batch
+
+    def _suspended(
+        self, planned: PlannedStatement, transaction: Transaction, rows: Iterator[Row], first: list[Row]
+    ) -> RowStream:
         pin = SnapshotPin(transaction._database, transaction.snapshot)
-        stream = RowStream(self._guard, planned, pin, rows, measured)
-        stream.first = batch
+        stream = RowStream(self._guard, planned, pin, rows, _measured_columns(planned, transaction), first)
         pin.hold()
         if self._open is None:
             self._open = WeakSet()

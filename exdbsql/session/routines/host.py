@@ -315,7 +315,10 @@ class SessionHost:
         return {name for query in self._open_queries() for name in query.tables}
 
     def release_tables(self) -> None:
-        """Before DDL, complete those of these queries that have no effects."""
+        """Before DDL, complete those of these queries that have no effects, and start the streams that wait."""
+        for cursor in self._block.cursors.values():
+            if cursor.rows.is_unstarted_stream:
+                cursor.rows.detach()
         for query in self._open_queries():
             query.release_tables()
 

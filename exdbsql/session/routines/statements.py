@@ -155,13 +155,7 @@ class NestedPlan:
         planned = self._before_run(txn)
         if len(values) != len(self.uses) or (run := planned.statement.on_demand.get()) is None:
             return None
-        return OpenQuery(
-            txn,
-            run,
-            planned.literals + self.with_tables(values),
-            planned.tables,
-            bool(planned.statement.has_effects.get()),
-        )
+        return OpenQuery(txn, run, planned.literals + self.with_tables(values), planned.tables, planned.statement)
 
     def _before_run(self, txn: Transaction) -> PlannedStatement:
         """Take the table locks and the snapshot, and return the plan that is valid for them."""

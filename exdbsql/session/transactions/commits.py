@@ -7,7 +7,6 @@ from time import perf_counter
 from exdbsql.cluster.replica.lock_epochs import locks_lost
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.configuration.settings import Settings
-from exdbsql.commands.declared_cursors import ALL
 from exdbsql.common.cancellation import BUSY
 from exdbsql.engine.ddl.ddl_commits import is_repeatable
 from exdbsql.engine.ddl.rebase import rebase
@@ -85,8 +84,11 @@ class Committer:
 
     def _complete_cursors(self) -> None:
         try:
-            for cursor in self._block.cursors_to_complete():
-                self._guard.run_cancellable(cursor.rows.load, ALL, ALL)
+            cursors = self._block.cursors_to_complete()
+            for cursor in cursors:
+                self._guard.run_cancellable(cursor.rows.detach)
+            for cursor in cursors if self._block.has_writes else ():  # Their errors must undo the writes.
+                self._guard.run_cancellable(cursor.rows.load_all)
         except BaseException:
             self._block.rollback()
             raise
@@ -302,4 +304,7 @@ class Committer:
     def renew(self) -> None:
         """Let go of the open transaction's snapshot, as `TransactionBlock.renew`."""
         self._guard.check_not_running("rollback()")
+        for rows in [] if self._block.failed else [cursor.rows for cursor in self._block.cursors.values()]:
+            if not (rows.query and rows.query.has_effects):  # Their writes would be discarded.
+                self._guard.run_cancellable(rows.detach)
         self._block.renew()

@@ -254,9 +254,11 @@ class TransactionBlock:
         return {name: cursor for name, cursor in self.cursors.items() if cursor.held} if self.cursors else self.cursors
 
     def cursors_to_complete(self) -> list[OpenCursor]:
-        """The cursors WITH HOLD whose remaining rows COMMIT must compute, for their effects or their errors."""
+        """The cursors WITH HOLD of which COMMIT must compute rows, for their effects, errors or settings."""
         pending = [one for one in self.cursors.values() if one.hold and not one.held and one.rows.is_pending]
-        return pending if pending and (self.has_writes or any(one.rows.query for one in pending)) else []
+        if any(one.rows.query or one.rows.is_unstarted_stream for one in pending):
+            return pending
+        return pending if pending and self.has_writes else []
 
     def _close_cursors(self) -> None:
         """Close all cursors except those WITH HOLD."""
