@@ -116,7 +116,7 @@ class ExchangeReport:
         taken: (table, from node, to node) -> how many of these were new at the receiver; without the zeros.
         evicted: table -> rows that an eviction removed.
         kept: table -> rows that match the condition of an eviction, but are not received yet or are in use.
-        replaced: (table, node) -> rows that inserts of evicted keys replaced. A client gets warnings instead.
+        replaced: (table, node) -> rows that writes to evicted keys replaced. A client gets warnings instead.
     """
 
     travelled: dict[tuple[str, int, int], int] = field(default_factory=dict)

@@ -152,7 +152,7 @@ class ExchangeStore(Protocol):
         ...
 
     def replaced(self, operation: str) -> dict[str, int]:
-        """By table, the rows that a prepared operation replaces with inserts of evicted keys, without the zeros."""
+        """By table, the rows that a prepared operation replaces with writes to evicted keys, without the zeros."""
         ...
 
     def progress(self, operation: str) -> Progress | None:

@@ -14,6 +14,8 @@ MAX_ENTRY_BYTES: Final = 1 << 18
 
 REINSERT: Final = "reinsert"
 """The rule of a row that was replaced by an insert on a node that had evicted it."""
+EVICTED: Final = "evicted"
+"""The rule of a row that was replaced by a change of another version, on a node that may have evicted the row."""
 MERGE: Final = "merge"
 """The rule of concurrent changes that gave equal rows."""
 

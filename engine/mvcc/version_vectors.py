@@ -7,6 +7,8 @@ changes are present. Counters need not be consecutive (:mod:`exdbsql.schema.base
 
 A node that has evicted rows cannot tell whether an inserted key is new. The dot of such an insert has a third field, a
 new *lineage*, which later changes of the row inherit. A receiver thus tells them from changes of the evicted row.
+Nor can that node tell whether a received version descends from an evicted one. A change of it begins a *branch*: a
+lineage that encodes the received dot. Branches are even numbers, and the lineages of inserts are odd.
 
 A log per origin maps the current counters to their keys, in blocks (:mod:`.counter_ranges`). The changes that a vector
 does not cover are thus found and counted block by block. Readers share the blocks, and a writer copies a shared block
@@ -60,6 +62,10 @@ _RESOLUTION_MARK: Final = 0x7F << 56
 
 A stored origin of users' changes may have these bits by chance. That can only cause a needless conflict.
 """
+_ONLY_BRANCHES: Final = 2
+"""The lineage of a commit whose inserts need none, because hidden row IDs never repeat."""
+_BRANCH_REACH: Final = 1 << 25
+"""A branch recognises the 2 ** 24 counters up to its base. An unrelated dot passes with a probability of 2 ** -37."""
 
 
 def origin_of(node_id: int, incarnation: int) -> int:
@@ -78,13 +84,36 @@ def is_resolution(dot: Dot) -> bool:
 
 
 def is_other_lineage(dot: Dot, earlier: Dot) -> bool:
-    """Whether a version goes back to an insert after an eviction, from which an earlier version does not descend."""
-    return len(dot) == 3 and dot[2:] != earlier[2:]
+    """Whether a version has a lineage, and that does not show that it descends from an earlier version."""
+    if len(dot) == 2 or dot[2:] == earlier[2:]:
+        return False
+    return not (is_branch(dot) and 0 <= dot[2] - branch_from(earlier) < _BRANCH_REACH)
+
+
+def is_branch(dot: Dot) -> bool:
+    """Whether the lineage of a dot began at a received version, and not with an insert."""
+    return len(dot) == 3 and dot[2] % 2 == 0
+
+
+def branch_from(base: Dot) -> int:
+    """The branch of a received version. It grows with the counter, so it also identifies the origin's earlier ones."""
+    return 2 + 2 * ((_hash(base[0], base[2] if len(base) == 3 else 0) + base[1]) % (1 << 61))
+
+
+def _hash(origin: int, number: int) -> int:
+    return int.from_bytes(blake2b(b"%d %d" % (origin, number), digest_size=8).digest()) >> 1
+
+
+def is_written_on(node_id: int, dot: Dot) -> bool:
+    """Whether a user of this node has made the change."""
+    return node_of(dot[0]) == node_id and not is_resolution(dot)
 
 
 def _next_dot(origin: int, counter: int, former: Dot | None, new_lineage: int) -> Dot:
     if former is None:
-        return (origin, counter, new_lineage) if new_lineage else (origin, counter)
+        return (origin, counter, new_lineage) if new_lineage % 2 else (origin, counter)
+    if new_lineage and not is_written_on(node_of(origin), former):
+        return origin, counter, branch_from(former)
     return (origin, counter, former[2]) if len(former) == 3 else (origin, counter)
 
 
@@ -110,7 +139,7 @@ class DotRun:
     """The dots of a commit that is too large for a list: its writes are numbered in their order, from `first`.
 
     The deletion of a key without a dot leaves its number unused, because that row came and went within the transaction.
-    The insert of such a key gets `lineage`, unless that is 0.
+    The insert of such a key gets `lineage`, if that is odd. With 0, no change begins a branch either.
     """
 
     origin: int
@@ -402,8 +431,8 @@ def new_dots(
         uses_clock = store.definition.on_conflict.rule == "newest"
         counter = next_counter(dots.vector.get(origin, 0), dots.highest, time_us if uses_clock else None) - 1
         lineage = 0
-        if dots._knowledge.evicted and store.key_of is not None and has_lineages():  # hidden row IDs never repeat
-            lineage = int.from_bytes(blake2b(b"%d %d" % (origin, counter), digest_size=8).digest()) >> 1 | 1
+        if dots._knowledge.evicted and has_lineages():
+            lineage = _ONLY_BRANCHES if store.key_of is None else _hash(origin, counter) | 1
         if not isinstance(writes, dict):  # they have spilled
             made.append((store, DotRun(origin, counter + 1, writes, lineage)))
             continue

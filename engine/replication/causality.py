@@ -40,8 +40,8 @@ class Causality:
                 return self.has_seen(other_dot, row if other_row is None else other_row)
         return self.holds(other_dot, other_row)
 
-    def is_reinsert(self, dot: Dot, other_dot: Dot, other_row: Row | None) -> bool:
-        """Whether a version that supersedes a row does so only because a node has evicted the row and inserted its key.
+    def is_blind_write(self, dot: Dot, other_dot: Dot, other_row: Row | None) -> bool:
+        """Whether a version that supersedes a row may do so only because a node has evicted the row and written its key.
 
         If this node has received the row and not evicted it, the two have met before, here or on an earlier sender.
         """

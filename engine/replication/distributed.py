@@ -209,7 +209,7 @@ class Exchange:
         return None if pending is None else pending.progress
 
     def replaced(self, operation: str) -> dict[str, int]:
-        """By table, the rows that a prepared operation replaces with inserts of evicted keys, without the zeros."""
+        """By table, the rows that a prepared operation replaces with writes to evicted keys, without the zeros."""
         pending = self._pending.get(operation)
         return {one.store.name: one.replaced for one in pending.live() if one.replaced} if pending else {}
 

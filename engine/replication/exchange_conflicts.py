@@ -34,22 +34,22 @@ class Conflicts:
     reserved: ConflictError | None = None
     _named: list[tuple[str, str, int, Dot, Dot, bool]] = field(default_factory=list)
 
-    def add(self, store: TableStore, key: Key, source: int, mine: Dot, theirs: Dot, *, is_reinsert: bool) -> None:
+    def add(self, store: TableStore, key: Key, source: int, mine: Dot, theirs: Dot, *, is_blind_write: bool) -> None:
         """Record a conflict between the local dot `mine` and the dot `theirs` from `source`."""
         self.count += 1
         if self.count <= NAMED:
-            self._named.append((store.name, key_text(store, key), source, mine, theirs, is_reinsert))
+            self._named.append((store.name, key_text(store, key), source, mine, theirs, is_blind_write))
 
     def to_error(self) -> ConflictError:
         """Return the error that aborts the exchange."""
-        table, key, source, mine, theirs, is_reinsert = self._named[0]
+        table, key, source, mine, theirs, is_blind_write = self._named[0]
         by = "in this operation" if mine == SETTLED_HERE else f"by node {node_of(mine[0])}"
         others = ", ".join(f"{key} of table {table}" for table, key, *_ in self._named[1:])
         more = self.count - len(self._named)
         sides = f"both here ({by}) and on node {source} (by node {node_of(theirs[0])})"
         return ConflictError(
-            f"{key} of table {table} was inserted again after an eviction, so this node and node {source} have two rows for it"
-            if is_reinsert
+            f"{key} of table {table} was written after an eviction, so this node and node {source} have two rows for it"
+            if is_blind_write
             else f"{key} of table {table} was changed {sides} since their last exchange",
             detail=f"{self.count} rows conflict; the others: {others}{f', and {more} more' if more else ''}."
             if others

@@ -11,7 +11,7 @@ from itertools import chain, starmap
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.log.redo import shipped_record, staged_record
-from exdbsql.engine.mvcc.conflict_log import REINSERT, ConflictLog
+from exdbsql.engine.mvcc.conflict_log import EVICTED, REINSERT, ConflictLog
 from exdbsql.engine.replication.exchange_checks import reserve_replaced
 from exdbsql.engine.replication.installation import Installation, overflowing_tables
 from exdbsql.engine.replication.pieces import cost_of
@@ -109,7 +109,7 @@ class ExchangeLog:
                 incoming = self._restore(pending, table_id, piece_from_wire(keys, rows, dots))
                 incoming.gained, incoming.floor = Knowledge.from_wire(gained), dict(floor)
                 incoming.conflicts = ConflictLog(*conflicts)
-                incoming.replaced = sum(one.rule == REINSERT for one in incoming.conflicts)
+                incoming.replaced = sum(one.rule in (REINSERT, EVICTED) for one in incoming.conflicts)
             for one in pending.live():
                 for store in (one.store, *(link.parent for link in database.links.outgoing.get(one.store, ()))):
                     pending.reservations_in(store)

@@ -27,9 +27,9 @@ def evicted_unheard(source: int, theirs: Knowledge, ours: Knowledge) -> DotSet:
 
 
 def replaced_warning(table: str, node: int, count: int) -> str:
-    """Return the warning that inserts after an eviction have replaced rows on a node."""
+    """Return the warning that writes after an eviction have replaced rows on a node."""
     return (
-        f"inserts of evicted keys have replaced {count} {'row' if count == 1 else 'rows'} of table "
+        f"writes to evicted keys have replaced {count} {'row' if count == 1 else 'rows'} of table "
         f"{without_prefixes(table)} on node {node}; exdb_conflicts there keeps at most {MAX_ENTRIES}; "
         "set strict_conflicts to prevent this"
     )

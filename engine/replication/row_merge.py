@@ -12,8 +12,10 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 5. T's knowledge gains the dots that S holds, under the shipment's row filter if it has one.
 6. Under a filter, a tombstone or an excluded row affects only a row of T that passes the filter. An excluded row that
    supersedes it removes it without a tombstone.
-7. If the version that supersedes a row is a reinsert (causality.py), the row is logged as a loser. Under
-   ``strict_conflicts``, rule 4 applies instead. A reinsert that wins keeps its dot, so its node can go on changing it.
+7. If the version that supersedes a row is a blind write (causality.py), the row is logged as a loser. Under
+   ``strict_conflicts``, rule 4 applies instead. A blind write that wins keeps its dot, so its node can change it again.
+8. A version that T has written and lost in a restore would supersede all that T has evicted since. It returns as a
+   branch (mvcc/version_vectors.py), so rule 7 applies to it.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
@@ -23,9 +25,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
-from exdbsql.engine.mvcc.conflict_log import MERGE, REINSERT
+from exdbsql.engine.mvcc.conflict_log import EVICTED, MERGE, REINSERT
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, is_other_lineage, node_of
+from exdbsql.engine.mvcc.version_vectors import Dots, branch_from, is_branch, is_other_lineage, is_written_on, node_of
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication import due_changes, shipments
 from exdbsql.engine.replication.causality import Causality
@@ -177,7 +179,7 @@ class RowMerge:
             if change[1] is not EXCLUDED:
                 remaining.append(change)
             elif self._theirs.supersedes(dot, None, mine, row):
-                if self._theirs.is_reinsert(dot, mine, row):
+                if self._theirs.is_blind_write(dot, mine, row):
                     if self._is_strict and self._keep != KEEP_SOURCE:
                         continue
                     self._log_replaced(Version(row, mine), Version(None, dot))
@@ -212,7 +214,8 @@ class RowMerge:
         ours = self._ours()
         known = ours.knowledge.bound
         origin = origins[0]
-        if origins.count(origin) == len(origins) and min(counters) > known.get(origin, 0) and self._replaces(keys):
+        is_new_run = origins.count(origin) == len(origins) and min(counters) > known.get(origin, 0)
+        if is_new_run and not self._returns((origin, counters[0]), ours) and self._replaces(keys):
             _check_dots(origin)
             self._target.add_run(changes)
             self._count += len(keys)
@@ -229,6 +232,10 @@ class RowMerge:
         self._pending.note_size(incoming, len(rows), cost)
         return cost
 
+    def _returns(self, dot: Dot, ours: Causality) -> bool:
+        """Whether rule 8 applies to an incoming version."""
+        return bool(ours.knowledge.evicted) and is_written_on(ours.node_id, dot) and self._database.has_level_4()
+
     def _replaces(self, keys: Sequence[Key]) -> bool:
         """Whether the source has seen every version that this node has of these rows."""
         if self._target.earlier and any(self._incoming.dots_of(keys)):
@@ -243,28 +250,31 @@ class RowMerge:
         absent: list[Dot] = []
         own_dots = self._target.dots_of(changes.keys)
         for key, row, dot, mine in zip(changes.keys, changes.rows, changes.dots(), own_dots, strict=True):
-            if mine == dot:
+            if mine and mine[:2] == dot[:2]:
                 continue
             own_row = self._target.row_of(key) if mine and (needs_rows or is_other_lineage(dot, mine)) else None
             if mine is None and ours.has_seen(dot, row):
                 absent.append(dot)
             elif mine is None or (theirs.supersedes(dot, row, mine, own_row) and not self._is_later(mine, dot)):
-                if mine and theirs.is_reinsert(dot, mine, own_row):
-                    self._settle(key, Version(row, dot), mine, taken, reinsert=dot)
+                if mine and theirs.is_blind_write(dot, mine, own_row):
+                    self._settle(key, Version(row, dot), mine, taken, blind=dot)
                 else:
                     taken.append((key, row, dot))
                     self._count += 1
             elif not self._is_later(dot, mine) and (
                 dot in ours.knowledge.received or ours.supersedes(mine, own_row, dot, row)
             ):
-                if ours.is_reinsert(mine, dot, row) and not ours.has_seen(dot, row):
-                    self._settle(key, Version(row, dot), mine, taken, reinsert=mine)
+                if ours.is_blind_write(mine, dot, row) and not ours.has_seen(dot, row):
+                    self._settle(key, Version(row, dot), mine, taken, blind=mine)
             else:
                 self._settle(key, Version(row, dot), mine, taken)
         if self._filter is None:
             self._note_evicted(DotSet.of(absent) - ours.knowledge.received)
         if not taken:
             return ()
+        for at, (key, row, dot) in enumerate(taken):
+            if self._returns(dot, ours):
+                taken[at] = key, row, (*dot[:2], branch_from(dot))
         piece = Piece(*zip(*taken, strict=True))
         incoming.add(piece)
         return piece.keys
@@ -275,15 +285,15 @@ class RowMerge:
         theirs: Version,
         mine: Dot,
         taken: list[tuple[Key, Row | None, Dot]],
-        reinsert: Dot | None = None,
+        blind: Dot | None = None,
     ) -> None:
-        """Add the resolution of a conflict to `taken`, or report it. `reinsert` is one of the two dots, for rule 7."""
+        """Add the resolution of a conflict to `taken`, or report it. `blind` is one of the two dots, for rule 7."""
         incoming = self._incoming
         ours, aliases = self._target.version_of(key, mine), self._target.aliases_of(key, mine)
         continued = [alias for alias in aliases if self._theirs.continues(theirs.dot, alias)]
         is_successor = any(ours.row is None or not is_other_lineage(theirs.dot, alias) for alias in continued)
-        later, earlier = (ours, theirs) if reinsert == mine else (theirs, ours)
-        is_replaced = not (self._is_strict or is_successor) and bool(reinsert or continued)
+        later, earlier = (ours, theirs) if blind == mine else (theirs, ours)
+        is_replaced = not (self._is_strict or is_successor) and bool(blind or continued)
         if is_replaced:
             winner, loser, keeps_dot = Resolution(later, earlier, keeps_dot=False)
             self._log_replaced(earlier, later)
@@ -295,10 +305,10 @@ class RowMerge:
                 self._log_conflict(theirs, ours, MERGE)
         else:
             self._conflicts.add(
-                self._store, key, self._source, mine, theirs.dot, is_reinsert=bool(reinsert or continued)
+                self._store, key, self._source, mine, theirs.dot, is_blind_write=bool(blind or continued)
             )
             return
-        if reinsert and winner is later:
+        if blind and winner is later:
             if later is theirs:
                 taken.append((key, *theirs))
                 self._count += 1
@@ -328,9 +338,9 @@ class RowMerge:
         if self._has_level_3:
             self._incoming.conflicts.add(self._resolver.describe(loser, winner, self._database.clock_us(), rule))
 
-    def _log_replaced(self, row: Version, reinsert: Version) -> None:
+    def _log_replaced(self, row: Version, blind: Version) -> None:
         self._incoming.replaced += 1
-        self._log_conflict(row, reinsert, REINSERT)
+        self._log_conflict(row, blind, EVICTED if is_branch(blind.dot) else REINSERT)
 
     def _remove_absent(self, present: ScratchMap) -> Steps[None]:
         """Delete the rows that the source has seen and that its complete shipment lacks."""

@@ -83,12 +83,12 @@ def test_reinserts_are_reported_from_level_4_also_for_rows_that_the_release_has_
         cluster.upgrade(2)
         run(1, "ALTER CLUSTER UPGRADE")
         _, (warning,) = run(1, "INSERT INTO x VALUES (1, 1, 7)", "SCATTER x TO 0")
-        assert warning.startswith("WARNING: inserts of evicted keys have replaced 1 row of table x on node 0")
+        assert warning.startswith("WARNING: writes to evicted keys have replaced 1 row of table x on node 0")
         rows, _ = run(0, "SELECT rule, losing_row ->> 'v' FROM exdb_conflicts")
         assert rows == [("merge", "9"), ("reinsert", "500")]
         run(1, "ALTER TABLE x SET (strict_conflicts)", "INSERT INTO x VALUES (1, 2, 7)")
         run(1, "ALTER TABLE x ALTER n TYPE bigint")
-        with pytest.raises(exdbsql.ConflictError, match="inserted again after an eviction"):
+        with pytest.raises(exdbsql.ConflictError, match="written after an eviction"):
             run(0, "TABLE x", "GATHER x FROM 1")
     finally:
         cluster.stop()

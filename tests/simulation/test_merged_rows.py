@@ -86,3 +86,24 @@ def test_the_winner_of_a_conflict_does_not_replace_an_evicted_row(tmp_path):
         assert world.rows(site) == {1: 3}
         world.pull(hub, site)
         assert world.rows(hub) == {1: 9}
+
+
+def test_a_version_that_returns_after_a_restore_is_reported_over_an_evicted_row(tmp_path):
+    world = PartialReplicas(0)
+    with closing(Network(tmp_path, 3, Random(0), is_star=False)) as world.network:
+        hub, site, other = world.nodes = world.network.nodes
+        for node in world.nodes:
+            node.con.execute("CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, site int, version int)")
+        world.restore(site)
+        world.upsert(site, key=1, site=1, version=7)
+        world.pull(other, site)
+        world.restore(site)
+        site = world.nodes[1]
+        world.upsert(site, key=1, site=1, version=500)
+        world.pull(hub, site)
+        site.coordinator.evict({"t": None}, [hub.id], lambda result: None)
+        world.network.settle()
+        world.pull(site, other)
+        world.pull(hub, site)
+        assert world.rows(hub) == {1: 7}
+        world.finish()

@@ -30,6 +30,8 @@ def test_partial_replicas_converge(seeds):
         ("dots have no lineage", 2, "are lost"),
         ("updates drop the lineage", 2, "are lost"),
         ("updates begin a lineage", 1, "an update is reported"),
+        ("received versions begin no branch", 0, "are lost"),
+        ("a branch does not know its base", 34, "an update is reported"),
         ("merges are not recorded", 0, "merge unnoticed"),
         ("a filter counts for all rows", 1, "are lost"),
         ("evicted dots are passed on", 19, "differ"),

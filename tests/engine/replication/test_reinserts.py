@@ -1,4 +1,4 @@
-"""Inserts of evicted keys, equal concurrent changes, and the table parameter strict_conflicts. Node 0 is the hub."""
+"""Writes to evicted keys, equal concurrent changes, and the table parameter strict_conflicts. Node 0 is the hub."""
 
 import shutil
 from contextlib import ExitStack, closing
@@ -149,7 +149,7 @@ def test_large_commits_restarts_moves_and_migrations(start, has_checkpoint):
 def test_strict_conflicts_follow_the_policy(start, policy, keep, entry):
     hub, site = start(STRICT, f"on_conflict = '{policy}'")
     site.run(AGAIN)
-    for message in ("inserted again after an eviction", "was changed both"):
+    for message in ("written after an eviction", "was changed both"):
         if keep:
             with pytest.raises(exdbsql.ConflictError, match=message):
                 send(site, hub)
@@ -159,6 +159,46 @@ def test_strict_conflicts_follow_the_policy(start, policy, keep, entry):
         for host in (hub, site):
             host.run("UPDATE t SET v = v - 1 WHERE id = 1")
     assert logged(hub) + logged(site) == [entry, (entry[0], entry[2] - 1, entry[2] - 1)]
+
+
+@pytest.mark.parametrize(("change", "result"), [("UPDATE t SET v = v + 1", 8), ("DELETE FROM t", None)])
+@pytest.mark.parametrize(("is_strict", "spill_bytes"), [(False, 1), (True, 1 << 20)])
+def test_a_change_of_a_version_that_is_concurrent_with_the_evicted_one(start, change, result, is_strict, spill_bytes):
+    hub, site, other = start(f"{STRICT} = {is_strict}", nodes=3)
+    other.run(AGAIN)
+    send(other, site)
+    site.engine.placement.spill_bytes = spill_bytes
+    site.run(change)
+    site = site.crashed()
+    assert send(site, hub, keep="target").replaced == ({} if is_strict else {("t", 0): 1})
+    assert logged(hub) == [("keep target", result, 500) if is_strict else ("evicted", 500, result)]
+
+
+def test_a_concurrent_version_without_a_primary_key(start):
+    hub, site, other = hosts = start(nodes=3)
+    for host in hosts:
+        host.run("DROP TABLE t")
+        host.run("CREATE DISTRIBUTED TABLE t (v int)")
+    other.run("INSERT INTO t VALUES (0)")
+    for step in (500, 7):
+        send(other, site)
+        site.run("UPDATE t SET v = v + ?", (step,))
+        send(site, hub)
+        site.do("evict", {"t": None}, [0])
+        other.run("UPDATE t SET v = 1")
+    assert logged(hub) == [("evicted", 500, 8)]
+
+
+def test_a_change_descends_from_the_earlier_versions_of_the_sender(start):
+    hub, site, lagging = start(STRICT, nodes=3)
+    for receiver in (lagging, site):
+        hub.run("UPDATE t SET v = v + 1")
+        send(hub, receiver)
+    site.do("evict", {"t": lambda row: row[0] > 1}, [0])
+    site.run("UPDATE t SET v = 7")
+    for receiver in (hub, lagging):
+        send(site, receiver)
+        assert (value(receiver), logged(receiver)) == (7, [])
 
 
 def test_a_conflict_is_resolved_by_moving_the_new_row(start):

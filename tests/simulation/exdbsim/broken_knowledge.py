@@ -17,6 +17,8 @@ BUGS = {
         lambda origin, counter, former, new: (origin, counter, new) if new and not former else (origin, counter),
     ),
     "updates begin a lineage": (version_vectors, "_next_dot", lambda origin, counter, *_: (origin, counter, counter)),
+    "received versions begin no branch": (version_vectors, "is_written_on", lambda *_: True),
+    "a branch does not know its base": (version_vectors, "_BRANCH_REACH", 0),
     "merges are not recorded": (row_merge, "are_separate_writes", lambda *_: False),
     "a filter counts for all rows": (Knowledge, "passed_on", lambda self, _, dots=None: _passed_on(self, None, dots)),
     "evicted dots are passed on": (Knowledge, "held", property(lambda self: self.received)),

@@ -8,7 +8,8 @@ Every write stores a new number, its *version*. A version is *live* until a user
    A restore can bring back a replaced version. If a later one was evicted, no node may be left to replace it again.
 3. In a star, a site that has exchanged both ways has the hub's rows of its filter, except for those it has evicted.
 4. In a star whose rows have one writer at a time, nothing conflicts.
-5. No version is reported as a reinsert over a version from which it descends.
+5. No version is reported as a reinsert over a version from which it descends. In a star, this also holds for the rule
+   "evicted", unless a conflict lies between the two. Otherwise a branch does not identify all its ancestors.
 6. Concurrent updates with equal results are reported.
 """
 
@@ -50,7 +51,7 @@ class PartialReplicas:
         self.evicted = defaultdict(set)  # versions by node and key
         self.is_strict = seed % 11 > 7
         self.ancestors = defaultdict(set)  # by version
-        self.own_dots = {}  # of the last write, by node and key
+        self.winners = set()  # versions that a conflict has given a new dot
         self.revived = set()  # replaced versions that a restore has brought back
         self.backups, self.migrated, self.migrations = {}, Counter(), 0
 
@@ -81,12 +82,15 @@ class PartialReplicas:
                 self.require(not self.lost(), f"versions {self.lost()} are lost")
             self.finish()
             self.check_equal_updates()
+            self.check_change_after_eviction()
         return self.counts
 
     def _watched_conflicts(self, resolve):
         def watched(resolver, *versions):
             resolution = resolve(resolver, *versions)
             self.counts["conflicts"] += 1
+            if resolution and resolution.winner.row and not resolution.keeps_dot:
+                self.winners.add(resolution.winner.row[2])
             self.trace.append(f"  conflict: {resolution or versions}")
             return resolution
 
@@ -117,28 +121,28 @@ class PartialReplicas:
         for one in (one for node in self.nodes for one in dots_of(node).conflicts):
             if one.losing_row and one.rule != "merge":
                 self.live.pop(one.losing_row[2], None)
-            if one.rule == "reinsert" and one.winning_row:
+            if one.winning_row and (one.rule == "reinsert" or (one.rule == "evicted" and self.knows_ancestors(one))):
                 self.require(
                     one.losing_row[2] not in self.ancestors[one.winning_row[2]], f"an update is reported: {one}"
                 )
         return self.live.keys() - {version for node in self.nodes for version in self.rows(node).values()}
+
+    def knows_ancestors(self, conflict):
+        winners = self.ancestors[conflict.winning_row[2]] & self.winners
+        return self.is_star and max(winners, default=0) < conflict.losing_row[2]
 
     def write(self, node):
         key, site, version = self.rng.randrange(KEYS), self.rng.randrange(1, NODES), next(self.versions)
         node.engine.exchange.wait_for_installation()
         former = self.rows(node).get(key)
         self.ancestors[version] = {former, *self.ancestors[former]}
-        # A change of a row that an exchange has brought back counts as a change of the evicted versions too.
-        is_back = dots_of(node).get(key) not in (None, self.own_dots.get((node.id, key)))
         with suppress(ConflictError):  # an exchange has reserved the key
             if former and self.rng.random() < 0.3:
                 node.con.execute("DELETE FROM t WHERE id = ?", (key,))
                 self.trace.append(f"{node.id} deletes {key} as {dots_of(node).get(key)}")
             else:
                 self.upsert(node, key, site, version)
-            self.own_dots[node.id, key] = dots_of(node).get(key)
-            for replaced in (former, *(self.evicted[node.id, key] if is_back else ())):
-                self.live.pop(replaced, None)
+            self.live.pop(former, None)
 
     def upsert(self, node, key, site, version):
         node.con.execute(
@@ -250,6 +254,26 @@ class PartialReplicas:
         self.pull(second, relay)
         rules = second.con.execute(f"SELECT rule = 'merge' FROM exdb_conflicts WHERE key ->> 'id' = '{KEYS}'")
         self.require(rules.fetchall() == [(not self.is_strict,)], "equal updates merge unnoticed")
+
+    def check_change_after_eviction(self):
+        """Random steps rarely evict a row, bring a concurrent version and change that before the two versions meet."""
+        (keeper, site, other), key = self.rng.sample(self.nodes, 3), KEYS + 1
+
+        def change(node):
+            self.live.pop(self.rows(node).get(key), None)
+            self.upsert(node, key, 1, next(self.versions))
+
+        change(site)
+        self.pull(other, site)
+        change(site)
+        change(other)
+        self.pull(keeper, site)
+        site.coordinator.evict({"t": lambda row: row[0] == key}, [keeper.id], lambda result: None)
+        self.network.settle()
+        self.pull(site, other)
+        change(site)
+        self.pull(keeper, site)
+        self.require(not self.lost(), f"versions {self.lost()} are lost")
 
     def is_beyond_repair(self, holder, key, version):
         evicted = [one for node in self.nodes for one in self.evicted[node.id, key]]
