@@ -57,8 +57,8 @@ SYSTEM_ROWS: Final = 3
 LEVEL_4_DDL: Final = 4
 """Definitions that a node of level 3 cannot read or applies differently (:mod:`exdbsql.engine.compat.level_3`)."""
 
-LINEAGES: Final = 4
-"""The dots of rows that are inserted after an eviction have a third field."""
+LEVEL_4_ROWS: Final = 4
+"""The dots of rows that are written after an eviction have a lineage, and foreign keys convert their values."""
 
 HEALTH_REPORTS: Final = 4
 """The messages about the health of nodes. Only the peer needs this level."""

@@ -26,7 +26,7 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.foreign_key_checks import Written
-from exdbsql.engine.txn.foreign_keys import NO_LINKS, relinked
+from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.base.overrides import overriding
@@ -158,7 +158,8 @@ def prepare_again(database: Database, texts: Sequence[str], written: Written) ->
     if any(made.table_by_id(table_id) is None for table_id in written):
         return _despite_conflict(database, texts, written)
     stores = {table.id: _without_rows(database, made, table) for table in made.tables.values()}
-    links = relinked(NO_LINKS, made, [(None, table) for table in made.tables.values()], lambda table: stores[table.id])
+    empty = ForeignKeyGraph(uses_casts=database.links.uses_casts)
+    links = relinked(empty, made, [(None, table) for table in made.tables.values()], lambda table: stores[table.id])
     definitions = DefinitionChange(None, base, made, texts=tuple(texts))
     return reserved_again(definitions, [(stores[one], rows) for one, rows in written.items()], links)
 

@@ -63,7 +63,10 @@ Savepoint: TypeAlias = tuple[
     DeferredEvents | None,
     tuple[TableStore, ...],
 ]
-"""A position in the journal, with the immutable state there. It is a plain tuple because many statements take one."""
+"""A position in the journal, with the immutable state there. It is a plain tuple because many statements take one.
+
+The last field has the tables with write buffers, if the transaction has executed DDL.
+"""
 
 
 def initial_savepoint(temporary: PrivateCatalog | None) -> Savepoint:

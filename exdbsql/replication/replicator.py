@@ -27,7 +27,7 @@ from exdbsql.cluster.features import (
     ENTRY_INDEX_KEYS,
     LEVEL_3_DDL,
     LEVEL_4_DDL,
-    LINEAGES,
+    LEVEL_4_ROWS,
     LOCK_EPOCHS,
     STAGED_COMMITS,
     STORED_READS,
@@ -544,7 +544,7 @@ class Replication:
 
     def _has_level_4(self) -> bool:
         """Recovery begins before there is a node, and the state machine of a detached node is not told the level."""
-        return self.log.level >= LINEAGES or (self.node is not None and self.node.feature_level >= LINEAGES)
+        return self.log.level >= LEVEL_4_ROWS or (self.node is not None and self.node.feature_level >= LEVEL_4_ROWS)
 
     def prefer_level(self, level: int) -> None:
         """Activate a feature level if all members support it. Otherwise they apply entries under earlier rules."""

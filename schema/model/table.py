@@ -280,7 +280,7 @@ class Table:
         enforces_references: False after DISABLE TRIGGER ALL. Its changes then cause no foreign key checks or actions.
         storage: where the nodes keep its rows.
         on_conflict: how an exchange resolves the conflicts of a DISTRIBUTED table.
-        strict_conflicts: whether inserts of evicted keys, and concurrent changes with equal rows, are conflicts.
+        strict_conflicts: whether writes to evicted keys, and concurrent changes with equal rows, are conflicts.
         partition_key: of a partitioned table, which has no rows of its own.
         partition_of: the parent and the bound of a partition.
     """
