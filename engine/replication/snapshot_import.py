@@ -147,7 +147,8 @@ class SnapshotImport:
     def _publish_rows(self, committed: Iterable[PreparedCommit]) -> None:
         pending = [one for one in committed if one.is_open]
         time_us = min((one.time_us for one in pending if one.time_us is not None), default=None)
-        self._tables.publish(_node_local_writes(self._database, pending), self.position, time_us)
+        with halting(self._database):  # The new tables are in force, and still empty.
+            self._tables.publish(_node_local_writes(self._database, pending), self.position, time_us)
 
 
 def _node_local_writes(database: "EngineState", committed: Iterable[PreparedCommit]) -> Changes:

@@ -360,6 +360,8 @@ class Pipeline:
         stores = filter(None, map(self._engine.tables.get, planned.tables))
         if any(store.rebuilt_at > transaction.snapshot for store in stores):
             with self._engine.commit_lock:
+                if self._engine.failure is not None:  # After a halt, the rows never come.
+                    raise self._engine.failure.again()
                 raise DefinitionsChanged
 
     def _execute_alone(

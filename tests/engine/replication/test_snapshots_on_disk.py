@@ -126,3 +126,12 @@ def test_a_transfer_and_a_digest_hold_few_wide_rows(nodes):
         assert tracemalloc.get_traced_memory()[1] < 12e6
     finally:
         tracemalloc.stop()
+
+
+def test_any_failure_between_the_definitions_and_the_rows_stops_the_database(nodes):
+    sender, receiver, _ = nodes
+    failing = patch("exdbsql.engine.replication.received_tables._difference", side_effect=MemoryError)
+    with failing, pytest.raises(exdbsql.OperationalError):
+        receiver.receive(sender)
+    with pytest.raises(exdbsql.OperationalError, match="has stopped"):
+        receiver("INSERT INTO own VALUES (1); INSERT INTO small VALUES (1)")
