@@ -52,8 +52,8 @@ class Elections:
 
     def leader_timeout_ms(self) -> int:
         """The silence after which a leader and its followers give each other up. It grows on a slow disk."""
-        config = self.core.config
-        return max(config.election_ms, config.leader_timeout_ms) + 2 * self.core.health.saves.fastest_ms
+        config, health = self.core.config, self.core.health
+        return max(config.election_ms, config.leader_timeout_ms) + 2 * health.saves.fastest_ms + health.pause_ms
 
     def patience_ms(self) -> int:
         """How long this node waits beyond its random deadline.

@@ -53,7 +53,7 @@ class Health:
         self.saves = SaveTimes()
         self.judge = Judge(core)
         self._reported_state = ""
-        self._report_at_ms = self._answered_ms = 0
+        self._report_at_ms = self._answered_ms = self._pauses_until_ms = 0
 
     # Questions
 
@@ -67,6 +67,11 @@ class Health:
         """Whether this node has made no progress for too long. A disk that is always slow gets more time."""
         limit_ms = self.core.config.stall_ms
         return limit_ms > 0 and 0 <= self.progressed_ms < now_ms - limit_ms - 2 * self.saves.fastest_ms
+
+    @property
+    def pause_ms(self) -> int:
+        """The further silence that a leader and its followers allow each other around a large commit."""
+        return self.core.config.stall_ms if self.core.now < self._pauses_until_ms else 0
 
     def is_excluded(self, node_id: int) -> bool:
         """Whether a member is sick, and the others are a quorum without it. It gets no lease and no locks."""
@@ -85,6 +90,10 @@ class Health:
         self.reports.pop(node_id, None)
         self.judge.on_connection_change(node_id)
         self._reported_state = ""
+
+    def expect_pauses(self) -> None:
+        """Note a large commit. A process sends nothing while it copies a large row, and peers may do so later."""
+        self._pauses_until_ms = self.core.now + 2 * self.core.config.stall_ms
 
     def on_leader_change(self) -> None:
         """A new leader keeps the last report of its predecessor, which may have stalled."""

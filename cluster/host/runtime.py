@@ -395,6 +395,8 @@ class Runtime:
         loop = asyncio.get_running_loop()
         self.ready_loop.strand.call_later(TICK_S, self._tick)
         self.replica.core.health.storage = self._machine.storage_state()
+        if self.ready_loop.strand.expects_long():
+            self.replica.core.health.expect_pauses()
         self.replica.tick(int(clock_s() * 1000))
         self._ticks += 1
         self.ready_loop.wakeups.notify()

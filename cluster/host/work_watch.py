@@ -26,13 +26,16 @@ PULSES_PER_TEST: Final = 10
 COMPUTING_S: Final = 0.015
 """The CPU time between two tests that counts as computing. Threads that only poll use less."""
 
+PAUSE_MS: Final = 300
+"""During a large commit, a pulse that is so late counts as progress. A copy of a large row stops the tests too."""
+
 
 class WorkWatch:
     """Watches one runtime from its event loop, outside the strand. `folder` is on the disk of a durable node."""
 
     def __init__(self, ready_loop: ReadyLoop, folder: Path | None) -> None:
         self._ready_loop, self._folder = ready_loop, folder
-        self._seen_ms = self._pulses = 0
+        self._seen_ms = self._pulsed_ms = self._pulses = 0
         self._computed_s = 0.0
         self._probe = Task("disk-probe", self._write_probe, ready_loop.strand.supervisor)
         self._disk_has_answered = self._is_stalled = False
@@ -47,6 +50,9 @@ class WorkWatch:
         """Pass the time to the replica, if it has had no tick since the last call."""
         ready_loop, replica = self._ready_loop, self._ready_loop.replica
         core, transport, now_ms = replica.core, ready_loop.transport, int(clock_s() * 1000)
+        if core.health.pause_ms and now_ms > self._pulsed_ms + PAUSE_MS:
+            ready_loop.strand.has_stepped = True
+        self._pulsed_ms = now_ms
         if core.clock_ms != self._seen_ms or transport is None or ready_loop.ended:
             self._seen_ms, self._pulses, self._is_stalled = core.clock_ms, 0, False
             return
