@@ -110,7 +110,7 @@ class Database(EngineState):
             with preparing(self, commits.changes_of(transaction)):
                 self.commit_locally(transaction)
             return
-        if self.disk.is_open:
+        if self.redo is not None or self.disk.is_open:
             require_room(self, transaction)
         if transaction.catalog is not None:
             if self.in_cluster:
@@ -212,7 +212,7 @@ class Database(EngineState):
         if announce is not None:
             announce(prepared)
         try:
-            if self.disk.is_open:
+            if self.redo is not None or self.disk.is_open:
                 require_room(self, transaction)
             for store, _ in changes:
                 if store.functional_indexes:

@@ -606,6 +606,7 @@ class ClusterNode:
         """End this node alone: hand over leadership if it has it, close its connections, return from `listen()`."""
         self.refuse_in_callback("close()")
         if not self._listener.close_unheard():
+            self._runtime.ready_loop.shortage_wait.closing.set()
             self._listener.put(Request(self._close, detached_too=True))
             self._listener.wait_until(lambda: False, timeout)
         self._trace_if_told()

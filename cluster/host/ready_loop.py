@@ -29,6 +29,7 @@ from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.current_reads import CurrentReads, clock_s
 from exdbsql.cluster.host.proposals import Proposals
+from exdbsql.cluster.host.shortage_wait import ShortageWait
 from exdbsql.cluster.host.window import Window
 from exdbsql.cluster.parameters import ClusterWindow
 from exdbsql.cluster.replica.disk import DiskWriter
@@ -112,6 +113,9 @@ class ReadyLoop:
         self._node_id = node_id
         self._marker_file = marker_file
         self._disk = disk
+        self.shortage_wait = ShortageWait(node_id)
+        if disk is not None:
+            disk.persist = self.shortage_wait.persist
         self._owner = owner
         self._channels = ChannelSelector(replica.core.leading)
         self._apply_wait = owner.apply_wait
@@ -237,16 +241,16 @@ class ReadyLoop:
     def _carry_out(self, ready: core_ready.Ready) -> None:
         """One Ready, in the order of its fields."""
         if ready.marker is not None:
-            self.strand.offload(partial(self._marker_file.write, ready.marker))
+            self._change_marker(partial(self._marker_file.write, ready.marker))
         if self._disk is not None:
             if ready.save is not None:
                 self._save(self._disk, ready.save)
             if ready.remove_marker:
                 self.strand.offload(self._disk.erase)
         if ready.events and any(isinstance(event, core_ready.Left) for event in ready.events):
-            self._marker_file.leave()
+            self._change_marker(self._marker_file.leave)
         elif ready.remove_marker:
-            self._marker_file.remove()
+            self._change_marker(self._marker_file.remove)
         if ready.messages:
             self.send(ready.messages)
         if ready.outcomes:
@@ -256,6 +260,10 @@ class ReadyLoop:
             self.reads.advance()
         if ready.events:
             self._owner.take_events(ready.events)
+
+    def _change_marker(self, change: Callable[[], None]) -> None:
+        make_room = bool if self._disk is None else self._disk.make_room
+        self.strand.offload(partial(self.shortage_wait.persist, change, make_room))
 
     def _save(self, disk: DiskWriter, save: core_ready.Save) -> None:
         """Save in a thread, so that a disk that hangs does not stop a loop with clients."""

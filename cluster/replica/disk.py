@@ -3,8 +3,8 @@
 The cluster decides what to save and when. The database defines the format. Every host (cluster/host/ready_loop.py and
 the simulator) follows two rules:
 
-1. A turn's `Save` is durable before any of its messages or outcomes is released. If the write fails, the node stops
-   without releasing them.
+1. A turn's `Save` is durable before any of its messages or outcomes is released. A write that lacks space or file
+   descriptors is repeated. After any other failure, the node stops without releasing them.
 2. Checkpoints are written incrementally, so a large database does not block the node.
 """
 
@@ -24,7 +24,8 @@ class LogDisk(Protocol):
     """A durable node's disk. All calls come from the node's strand, one at a time.
 
     Raises:
-        OperationalError: from any call: the disk refuses. Nothing else is asked of it then.
+        OperationalError: from any call: the disk refuses. After a shortage the call may be repeated. Otherwise
+            nothing else is asked of the disk.
     """
 
     def read(self) -> Saved | None:
@@ -58,6 +59,10 @@ class LogDisk(Protocol):
 
     def end(self, checkpoint: Callable[[], Checkpoint | None]) -> None:
         """At a clean shutdown, write a last checkpoint if one is needed."""
+        ...
+
+    def make_room(self) -> None:
+        """Free some reserved space, because the membership file does not fit."""
         ...
 
     def erase(self) -> None:
@@ -101,16 +106,24 @@ def replay(state: SnapshotData | None, saves: Iterable[Save], new_spool: Callabl
 
 
 class DiskWriter:
-    """Writes a replica's saves and checkpoints to its disk."""
+    """Writes a replica's saves and checkpoints to its disk. The host may set `persist`, which repeats a write."""
 
     def __init__(self, disk: LogDisk, replica: Replica) -> None:
         self._disk = disk
         self._replica = replica
-        self.erase = disk.erase
+        self.persist: Callable[[Callable[[], object]], object] = lambda write: write()
+
+    def erase(self) -> None:
+        """See `LogDisk.erase`."""
+        self.persist(self._disk.erase)
+
+    def make_room(self) -> None:
+        """See `LogDisk.make_room`."""
+        self._disk.make_room()
 
     def save(self, save: Save) -> None:
         """Write this turn's save. It must precede the turn's other output."""
-        self._disk.save(save if save.snapshot is None else self._with_own_state(save))
+        self.persist(lambda: self._disk.save(save if save.snapshot is None else self._with_own_state(save)))
         self._replica.saved(save)
         self._begin_checkpoint()
 
@@ -141,6 +154,9 @@ class DiskWriter:
 
     def _begin_checkpoint(self) -> None:
         if self._disk.wants_checkpoint:
-            checkpoint = self._replica.checkpoint()
-            if checkpoint is not None:
-                self._disk.begin_checkpoint(checkpoint)
+            self.persist(self._capture)
+
+    def _capture(self) -> None:
+        checkpoint = self._replica.checkpoint()
+        if checkpoint is not None:
+            self._disk.begin_checkpoint(checkpoint)

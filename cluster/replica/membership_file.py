@@ -22,6 +22,7 @@ from exdbsql.cluster.core.messages import Watermark
 from exdbsql.cluster.core.ready import Marker
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.disk_sync import make_folder, sync_file, sync_folder
+from exdbsql.schema.base.shortages import file_sqlstate
 from exdbsql.schema.errors import ClusterError
 
 FORMAT: Final = 2
@@ -56,7 +57,7 @@ class MembershipFile:
         except FileNotFoundError:
             return None, False
         except (OSError, UnicodeDecodeError) as error:
-            raise self._unusable(str(error)) from error
+            raise self._unusable(error) from error
         try:
             content = json.loads(text)
             node_id, marker = _decode(content)
@@ -101,7 +102,7 @@ class MembershipFile:
             sync_folder(self.path.parent)
         except OSError as error:
             hint = "The file is stored in state_dir, which must be a folder that this process can write to."
-            raise self._unusable(str(error), hint) from error
+            raise self._unusable(error, hint) from error
 
     def remove(self) -> None:
         """Forget the cluster; nothing happens where there is no marker."""
@@ -110,16 +111,15 @@ class MembershipFile:
             if self.path.parent.exists():
                 sync_folder(self.path.parent)
         except OSError as error:
-            raise self._unusable(str(error)) from error
+            raise self._unusable(error) from error
 
     def _unusable(
         self,
-        why: str,
+        why: str | Exception,
         hint: str = "Restore the file, or remove it to discard this node's record of its membership.",
     ) -> ClusterError:
-        return ClusterError(
-            f"the membership file {self.path} cannot be used: {why}", sqlstate=sqlstate.IO_ERROR, hint=hint
-        )
+        state = file_sqlstate(why) if isinstance(why, OSError) else sqlstate.IO_ERROR
+        return ClusterError(f"the membership file {self.path} cannot be used: {why}", sqlstate=state, hint=hint)
 
 
 def _decode(content: object) -> tuple[int, Marker]:

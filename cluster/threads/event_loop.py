@@ -27,6 +27,7 @@ from math import inf
 from time import monotonic
 from typing import Final, TypeVarTuple
 
+from exdbsql.cluster.threads.accept_failures import AcceptFailures
 from exdbsql.cluster.threads.descriptors import descriptors_of
 
 log = logging.getLogger("exdbsql.cluster")
@@ -191,6 +192,7 @@ class EventLoop(asyncio.SelectorEventLoop):
         self.selector = Selector()
         super().__init__(self.selector)
         self.selector.watch_wakeups(self)
+        self.set_exception_handler(AcceptFailures())
 
     def call_soon(
         self, callback: Callable[[*Ts], object], *args: *Ts, context: Context | None = None

@@ -13,10 +13,12 @@ import weakref
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from errno import ENOSPC
 from functools import cached_property, partial
 from itertools import count
+from math import inf
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
 from exdbsql.engine.disk.binding import HAS_ROCKSDB, require_rocksdb
 from exdbsql.engine.disk.damage import DamagedFiles
@@ -24,11 +26,15 @@ from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.disk.garbage import WORTH_BYTES, Usage
 from exdbsql.engine.disk.key_space import BATCH_KEYS, PREFIX_BYTES, Claim, KeySpace, prefix_of
 from exdbsql.engine.disk.range_cache import RangeCache
-from exdbsql.engine.disk.rocks import Cursor, Rocks, buffer_bytes
+from exdbsql.engine.disk.reserve import Reserve
+from exdbsql.engine.disk.rocks import LONGEST_DELAY_S, Cursor, Rocks, buffer_bytes
 from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, list_files, restore_files
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.schema.base.locks import new_reentrant_lock
-from exdbsql.schema.sqlstate import DISK_FULL, IO_ERROR
+from exdbsql.schema.base.shortages import awaiting_descriptors
+from exdbsql.schema.sqlstate import INSUFFICIENT_RESOURCES, IO_ERROR
+
+T = TypeVar("T")
 
 DEFAULT_MEMORY: Final = 256 << 20
 
@@ -51,19 +57,24 @@ class Disk:
         is_open: whether anything has used the disk.
         work_s: estimates the time to repeat all writes so far.
         is_committing: whether a write may belong to a logged commit, which may use the reserved free space.
+        is_applying: a running node is applying a log entry. That may also use the reserve, and waits for space.
+        is_closing: ends that wait.
         failure: why the contents cannot be used any more, or None.
         damage: describes a file of the database that is known to be damaged, or is "". `damaged_files` sets it.
-        shortage: says why writes are refused for lack of space, or is "".
+        shortage: says why writes are refused for lack of space, or is "". `reserve` sets it.
+        compactions: counts the compactions of deleted data.
     """
 
     def __init__(self, folder: Path | None = None, memory_bytes: int = DEFAULT_MEMORY) -> None:
         self.folder, self.memory_bytes = folder, memory_bytes
-        self.is_open = False
+        self.is_open = self.is_applying = self.is_closing = False
         self.work_s = 0.0
         self.is_committing: Callable[[], bool] = lambda: False
         self.failure: DiskError | None = None
         self.damage = self.shortage = ""
         self.damaged_files = DamagedFiles(self)
+        self.reserve = Reserve(self)
+        self.compactions = 0
         self.ranges = RangeCache()
         self._lock = new_reentrant_lock()
         self._numbers = count(1)
@@ -73,7 +84,7 @@ class Disk:
         self._usage: dict[int, Usage] = {}
         self._dropped: deque[Usage] = deque()
         self._cursors: weakref.WeakSet[Cursor] = weakref.WeakSet()
-        self._tickers = [Ticker("exdbsql-compaction", self.free_space)]
+        self._tickers = [Ticker("flushes", self._resume), Ticker("exdbsql-compaction", self.free_space)]
         self._remove: weakref.finalize[..., Disk] | None = None
         self._close_at_exit = partial(_close, weakref.ref(self))
         self._rocks: Rocks | None = None
@@ -86,7 +97,23 @@ class Disk:
         with self._lock:
             if (failure := self.failure) is not None:
                 raise failure.again()
-            return self._rocks or self._open()
+            try:
+                return self._rocks or self._open_empty()
+            except DiskError as error:
+                return self.repeat(error, self._open_empty)
+
+    def repeat(self, error: DiskError, work: Callable[[], T]) -> T:
+        """Raise the error of some work, unless a commit can wait for a file descriptor and do it again."""
+        if error.sqlstate != INSUFFICIENT_RESOURCES or not self._is_logged():
+            raise error
+        return awaiting_descriptors(work)
+
+    def _is_logged(self) -> bool:
+        return self.is_applying or self.is_committing()
+
+    def _open_empty(self) -> Rocks:
+        with self.reserve.lent("opening"):
+            return self._open()
 
     def _open(self, saved: Path = Path(), files: Files = (), is_reader: bool = False) -> Rocks:
         self._require_rocksdb()
@@ -94,16 +121,18 @@ class Disk:
             self._remove()
         try:
             folder = self.folder or Path(tempfile.mkdtemp(prefix="exdbsql-"))
+            os.close(os.open(os.devnull, os.O_RDONLY))  # a failed attempt could not remove its folder
             shutil.rmtree(folder, ignore_errors=True)
             folder.mkdir(0o700, exist_ok=True)  # Windows keeps the files that an earlier opening still has open.
             # RocksDB locks and cleans its path until the last cursor is freed, so each opening has a new one.
             self._files, self._process = Path(tempfile.mkdtemp(prefix="", dir=folder.absolute())), os.getpid()
             self._remove = weakref.finalize(self, _remove, self._files, self._process)
             restore_files(saved, files, self._files, is_reader)
+            has_symlinks = any(map(Path.is_symlink, self._files.iterdir()))
         except OSError as problem:
             raise disk_error(problem) from None
-        has_symlinks = any(map(Path.is_symlink, self._files.iterdir()))
         self._rocks = Rocks(self._files, self.memory_bytes // 2, has_symlinks, self.damaged_files)
+        self._rocks.patience_s = partial(_patience_s, weakref.proxy(self))
         self._remove.detach()
         self._remove = weakref.finalize(self, _remove, self._files, self._process, self._rocks)
         self.ranges.capacity = self.memory_bytes // 8
@@ -156,8 +185,11 @@ class Disk:
     def write(self, number: int, pairs: list[tuple[bytes, bytes | None]]) -> None:
         """Implement `KeySpace.write`."""
         usage = self._usage[number]
-        if usage.unchecked_bytes >= _ROOM_TEST_BYTES and not self.is_committing():
-            self.require_room()
+        if usage.unchecked_bytes >= _ROOM_TEST_BYTES:
+            if self._is_logged():
+                self.reserve.expire()
+            else:
+                self.require_room()
             usage.unchecked_bytes = 0
         size, deletions = self.rocks.write(usage.start, pairs)
         usage.keys += len(pairs) - deletions
@@ -175,33 +207,48 @@ class Disk:
 
     # Free space
 
+    @property
+    def files(self) -> Path:
+        """The folder of the open RocksDB database."""
+        return self._files
+
+    @property
+    def buffered_bytes(self) -> int:
+        """The free space that flushes and small compactions need."""
+        return self.is_open * _RESERVED_BUFFERS * max(buffer_bytes(self.memory_bytes // 2), _ROOM_TEST_BYTES)
+
     def require_writable(self) -> None:
         """Raise DiskError until RocksDB has recovered from an error of its threads."""
         self.rocks.write(b"", [])
+        self.require_buffers()
+
+    def require_buffers(self) -> None:
+        """Raise DiskError while the write buffers are full and cannot be flushed."""
+        if (rocks := self._rocks) is not None and (failure := rocks.buffers.failure) and rocks.has_unflushed():
+            raise disk_error(failure)
 
     def require_room(self, more_bytes: int = 0) -> None:
-        """Raise DiskError unless `more_bytes` can be written, beside a reserve for the commits that are logged already."""
+        """Raise DiskError unless `more_bytes` can be written to table files, beside the reserve."""
         self.require_writable()
-        self._require_free(more_bytes)
-
-    def _require_free(self, more_bytes: int) -> None:
-        needed = more_bytes + _RESERVED_BUFFERS * max(buffer_bytes(self.memory_bytes // 2), _ROOM_TEST_BYTES)
-        try:
-            free = shutil.disk_usage(self._files).free
-        except OSError as problem:
-            raise disk_error(problem) from None
-        if free < needed:
-            raise DiskError(
-                f"could not write table files in {self._files.parent}: No space left on device",
-                sqlstate=DISK_FULL,
-                detail=f"The file system has {free >> 10} kB free, and {needed >> 10} kB are required.",
-                hint="Free disk space, or drop or truncate a table.",
-            )
+        self.reserve.expire()
+        self.reserve.require(more_bytes)
 
     def keep_reserve(self, more_bytes: int) -> None:
         """Call this before a temporary file grows. It must not take the room that logged commits need."""
-        if self.is_open and not self.is_committing():
-            self._require_free(more_bytes)
+        if not self._is_logged():
+            self.reserve.expire()
+            self.reserve.require(more_bytes)
+
+    def _resume(self) -> bool:
+        """This has a ticker of its own, because a compaction can wait for the flush."""
+        if (rocks := self._rocks) is not None:
+            if (failure := rocks.buffers.failure) is not None and failure.errno == ENOSPC:
+                self.reserve.lend("flush")
+            else:
+                self.reserve.take_back("flush")
+            rocks.buffers.resume()
+            self.reserve.has_room()
+        return False
 
     def delete_released(self) -> None:
         """Delete the key spaces that nothing refers to any more. After an error, the next call continues."""
@@ -231,7 +278,7 @@ class Disk:
 
     def _delete(self, first: int, end: int, size: int) -> None:
         self.rocks.delete_range(prefix_of(first), prefix_of(end))
-        if size >= WORTH_BYTES:
+        if size >= WORTH_BYTES or self.shortage:
             self._dropped.append(Usage(prefix_of(first), prefix_of(end), size=size, is_dropped=True))
 
     def free_space(self) -> bool:
@@ -244,13 +291,23 @@ class Disk:
             ]
             self._dropped.clear()
         with suppress(DiskError):  # the next write reports it
-            self.rocks.report_background_damage()
             files = self.rocks.files() if ranges else []
             for usage in ranges:
-                if usage.is_worth_compacting(files):
-                    usage.deletions = 0
-                    self.rocks.compact(usage.start, usage.stop)
+                if usage.is_worth_compacting(files) or (usage.is_dropped and self.shortage):
+                    self._compact(usage)
+            self.rocks.report_background_damage()
         return False
+
+    def _compact(self, usage: Usage) -> None:
+        """The binding does not report a failure, but RocksDB counts it. Unless it is damage, a later call tries again."""
+        errors, deletions = self.rocks.figure("background-errors"), usage.deletions
+        with self.reserve.lent("compaction"):
+            self.rocks.compact(usage.start, usage.stop)
+        self.compactions += 1
+        if self.damage or self.rocks.figure("background-errors") == errors:
+            usage.deletions -= deletions
+        elif usage.is_dropped:
+            self._dropped.append(usage)
 
     # Copies
 
@@ -329,6 +386,10 @@ class Disk:
             self._remove()
 
 
+def _patience_s(disk: Disk) -> float:
+    return 0.0 if disk.is_closing else inf if disk.is_applying and disk.shortage else LONGEST_DELAY_S
+
+
 def _usage_of(number: int, keys: int = 0, size: int = 0, deletions: int = 0) -> Usage:
     return Usage(prefix_of(number), prefix_of(number + 1), keys, size, deletions)
 
@@ -341,7 +402,7 @@ def _close(reference: "weakref.ref[Disk]") -> None:
 def _remove(files: Path, process: int, rocks: Rocks | None = None) -> None:
     if process == os.getpid():  # not in a forked child
         if rocks is not None:
-            rocks.stop()  # it flushes, and would pause if the folder were gone
+            rocks.stop()  # a flush would pause if the folder were gone
         shutil.rmtree(files, ignore_errors=True)
         with suppress(OSError):  # the database has been opened again
             files.parent.rmdir()

@@ -1,6 +1,7 @@
 """Turns the failures of RocksDB into SQL errors."""
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.shortages import file_sqlstate
 from exdbsql.schema.errors import OperationalError
 
 
@@ -16,12 +17,12 @@ def disk_error(problem: Exception, subject: str = "") -> Exception:
     """Return the error to raise. The binding raises a plain `Exception` with RocksDB's status, which names the file."""
     if type(problem) is not Exception and not isinstance(problem, OSError):
         return problem
-    text = str(problem)
-    if "No space left" in text or "quota exceeded" in text:
+    text, state = str(problem), file_sqlstate(problem)
+    if state == sqlstate.DISK_FULL:
         return DiskError(f"could not write table files: {text}", sqlstate=sqlstate.DISK_FULL, hint="Free disk space.")
     if text.startswith("Corruption") or "No such file" in text:
         return damaged(text, subject)
-    return DiskError(f"could not access table files: {text}", sqlstate=sqlstate.IO_ERROR)
+    return DiskError(f"could not access table files: {text}", sqlstate=state)
 
 
 def damaged(what: str, subject: str = "") -> DiskError:

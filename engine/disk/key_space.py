@@ -1,9 +1,12 @@
 """Key spaces: ordered maps of bytes that share one RocksDB database, each under a prefix of its own."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.range_cache import Batch
 from exdbsql.engine.disk.readable import Gap, around_gaps, readable
 from exdbsql.engine.disk.rocks import Cursor
@@ -58,7 +61,10 @@ class KeySpace:
 
     def get(self, key: bytes) -> bytes | None:
         """Return the value of a key, or None."""
-        value: bytes | None = None if self._frozen else self.disk.rocks.get(self._prefix + key)
+        try:
+            value: bytes | None = None if self._frozen else self.disk.rocks.get(self._prefix + key)
+        except DiskError as error:
+            value = self.disk.repeat(error, partial(self.disk.rocks.get, self._prefix + key))
         if self._frozen is None:
             return value
         values = self.read(key, key + b"\0", False, 1)[1]
@@ -67,9 +73,10 @@ class KeySpace:
     def get_many(self, keys: Sequence[bytes]) -> list[Any]:
         """Return the result of `get` for each key."""
         if len(keys) > _FEW_KEYS and not self._frozen:
-            values: list[Any] = self.disk.rocks.get(list(map(self._prefix.__add__, keys)))
-            if self._frozen is None:
-                return values
+            with suppress(DiskError):  # `get` raises it or waits
+                values: list[Any] = self.disk.rocks.get(list(map(self._prefix.__add__, keys)))
+                if self._frozen is None:
+                    return values
         return list(map(self.get, keys))
 
     def read(
@@ -82,6 +89,12 @@ class KeySpace:
         start, stop = self._prefix + start, self._end if stop is None else self._prefix + stop
         if start >= stop:
             return [], []
+        try:
+            return self._read(start, stop, reverse, count)
+        except DiskError as error:
+            return self.disk.repeat(error, partial(self._read, start, stop, reverse, count))
+
+    def _read(self, start: bytes, stop: bytes, reverse: bool, count: int) -> Batch:
         cursor = self._frozen or self.disk.rocks.cursor(start, stop)
         return (self._frozen or cursor).read(start, stop, reverse, count, PREFIX_BYTES)
 
@@ -89,10 +102,13 @@ class KeySpace:
         """Like `read`, for a range that is likely to be read again (:mod:`.range_cache`)."""
         disk = self.disk
         if self._frozen is None and start < stop and count > 0 and disk.failure is None:
-            with self._claim.lock:
-                batch = disk.ranges.read(self.number, self._read_newest, start, stop, reverse, count)
-            if self._frozen is None:
-                return batch
+            try:
+                with self._claim.lock:
+                    batch = disk.ranges.read(self.number, self._read_newest, start, stop, reverse, count)
+                if self._frozen is None:
+                    return batch
+            except DiskError:
+                pass  # `read` raises it or waits
         return self.read(start, stop, reverse, count)
 
     def _read_newest(self, start: bytes, stop: bytes, reverse: bool, count: int) -> Batch:

@@ -19,7 +19,8 @@ from exdbsql.engine.disk.damage import DamagedFiles, table_file_in
 from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.disk.manifest import write_manifest
 from exdbsql.engine.disk.saved_files import link_file
-from exdbsql.schema.base.locks import new_lock
+from exdbsql.engine.disk.write_buffers import WriteBuffers
+from exdbsql.schema.base.locks import new_lock, new_reentrant_lock
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 if HAS_ROCKSDB:
@@ -39,9 +40,24 @@ _FILE_BYTES: Final = 32 << 20
 _OPEN_FILES: Final = 400
 _BLOOM_BITS: Final = 10
 _VIEW_BYTES: Final = 1 << 20
+_BUFFERS: Final = 2
+_BUFFERS_AFTER_FAILURE: Final = 8
+"""While flushes fail, so many buffers take the commits that are logged already."""
+_TESTS_PER_BUFFER: Final = 16
+_BASE_OPTIONS: Final = """\
+[Version]
+rocksdb_version=8.0.0
+options_file_version=1.1
+[DBOptions]
+create_if_missing=true
+paranoid_checks=false
+avoid_flush_during_shutdown=true
+[CFOptions "default"]
+"""
+"""These leave all waits for a flush to :mod:`.write_buffers`. The binding can read one of them only from a file."""
 _DELAY_S: Final = 0.002
-_LONGEST_DELAY_S: Final = 60.0
-"""Applies only after a failed compaction, when the delay may never end."""
+LONGEST_DELAY_S: Final = 60.0
+"""Applies only after a failed flush or compaction, when the delay may never end."""
 
 
 class TableFile(NamedTuple):
@@ -59,7 +75,15 @@ def buffer_bytes(memory_bytes: int) -> int:
     return min(memory_bytes // 4, _FILE_BYTES)
 
 
-def _options(memory_bytes: int) -> "rocksdict.Options":
+def _base_options(folder: Path) -> "rocksdict.Options":
+    file = folder / "OPTIONS-000001"
+    file.write_text(_BASE_OPTIONS, "ascii")
+    options = rocksdict.Options.load_latest(str(folder))[0]
+    file.unlink()
+    return options
+
+
+def _options(memory_bytes: int, base: "rocksdict.Options | None" = None) -> "rocksdict.Options":
     """Half of the memory caches blocks, with their indexes and filters. The other half buffers writes."""
     table = rocksdict.BlockBasedOptions()
     table.set_format_version(_FORMAT_VERSION)
@@ -72,11 +96,11 @@ def _options(memory_bytes: int) -> "rocksdict.Options":
     table.set_partition_filters(True)
     table.set_cache_index_and_filter_blocks(True)
     table.set_pin_top_level_index_and_filter(True)
-    options = rocksdict.Options(raw_mode=True)
+    options = base or rocksdict.Options(raw_mode=True)
     options.set_block_based_table_factory(table)
     options.set_compression_type(rocksdict.DBCompressionType.lz4())
     options.set_write_buffer_size(buffer_bytes(memory_bytes))
-    options.set_max_write_buffer_number(2)
+    options.set_max_write_buffer_number(1_000_000)  # `Rocks._limit_buffers` has the limit.
     options.set_target_file_size_base(_FILE_BYTES)
     options.set_max_open_files(_OPEN_FILES)
     options.set_skip_stats_update_on_db_open(True)
@@ -149,6 +173,8 @@ class Rocks:
     """An open RocksDB database without a log of its own. Thread-safe."""
 
     is_running = False
+    patience_s: Callable[[], float] = staticmethod(lambda: LONGEST_DELAY_S)
+    """Tells how long a write may wait after a failed flush or compaction."""
 
     def __init__(
         self, folder: Path, memory_bytes: int, keeps_files_open: bool = False, damaged: DamagedFiles | None = None
@@ -156,11 +182,14 @@ class Rocks:
         forks.register(self)
         self.folder, self.damaged = folder, damaged
         self._background_errors = 0
-        options = _options(memory_bytes)
+        options = _options(memory_bytes, _call(_base_options, folder))
         if keeps_files_open:
             options.set_max_open_files(-1)
         self._database: Any = _call(rocksdict.Rdict, str(folder), options)
         self.is_running = True
+        self.buffers = WriteBuffers(self._database, folder, buffer_bytes(memory_bytes))
+        self._untested_bytes = 0
+        self._saving = new_reentrant_lock()
         self._delayed_since = 0.0
         writing: Any = rocksdict.WriteOptions()
         writing.disable_wal = writing.no_slowdown = True
@@ -233,7 +262,22 @@ class Rocks:
                     put(prefix + key, value)
             size = batch.size_in_bytes()
             if self._accepts(batch):
+                self._untested_bytes += size
+                if self._untested_bytes * _TESTS_PER_BUFFER > self.buffers.size:
+                    self._limit_buffers()
                 return size, deletions
+
+    def _limit_buffers(self) -> None:
+        buffers, self._untested_bytes, began = self.buffers, 0, monotonic()
+        buffers.wait_below(_BUFFERS)
+        while (failure := buffers.failure) and self.has_unflushed(_BUFFERS_AFTER_FAILURE):
+            if monotonic() > began + self.patience_s() or not self.is_running:
+                raise disk_error(failure)
+            sleep(_DELAY_S)
+
+    def has_unflushed(self, buffers: int = _BUFFERS) -> bool:
+        """Whether the unflushed writes exceed the size of so many buffers."""
+        return self.figure("cur-size-all-mem-tables") > buffers * self.buffers.size
 
     def delete_range(self, start: bytes, stop: bytes) -> None:
         """Delete a range. `compact` frees its space."""
@@ -246,12 +290,13 @@ class Rocks:
     def _accepts(self, batch: "rocksdict.WriteBatch") -> bool:
         """Write and consume a batch, or pause if RocksDB must first catch up."""
         try:
-            self._database.write(batch, self._writing)
+            with self._saving:
+                self._database.write(batch, self._writing)
         except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
             if "Write stall" not in str(problem):
                 raise self.error(problem) from None
             self._delayed_since = self._delayed_since or monotonic()
-            if monotonic() > self._delayed_since + _LONGEST_DELAY_S and self.figure("background-errors"):
+            if monotonic() > self._delayed_since + self.patience_s() and self.figure("background-errors"):
                 raise disk_error(OSError("their compaction has failed; the disk may be full")) from None
             sleep(_DELAY_S)
             return False
@@ -266,12 +311,13 @@ class Rocks:
 
     def flush(self) -> None:
         """Write the buffers to files."""
-        _call(self._database.flush)
+        self.buffers.flush()
 
     def save(self, folder: Path) -> None:
         """Create a folder with a synced copy of the database, by hard links where possible."""
-        self.flush()  # Unlike the next call, this one releases the GIL.
-        _call(rocksdict.Checkpoint(self._database).create_checkpoint, str(folder))
+        with self._saving:  # RocksDB would wait for the flush of a later write, and hold the GIL meanwhile.
+            self.flush()
+            _call(rocksdict.Checkpoint(self._database).create_checkpoint, str(folder))
 
     def files(self) -> list[TableFile]:
         """Return the current table files."""
@@ -286,6 +332,7 @@ class Rocks:
 
     def stop(self) -> None:
         """End the background work. The files close with the last reference to this object and its cursors."""
+        self.buffers.stop()
         self._database.cancel_all_background(True)
         self.is_running = False
 

@@ -5,23 +5,28 @@ part, in proportion to the log's growth. Log size and recovery time thus stay pr
 Schema changes count by the time that their replay would take (:mod:`exdbsql.engine.durability.replay_cost`).
 
 With tables on disk, a checkpoint can become due without a commit (:mod:`exdbsql.engine.durability.disk_schedule`). A
-thread therefore also writes checkpoints while the disk is open.
+thread therefore also writes checkpoints while the disk is open, and after a shortage (:mod:`.space_schedule`).
 """
 
 import logging
 from collections.abc import Callable, Generator
 from contextlib import suppress
+from functools import partial
 from threading import get_ident
 from typing import Final
 
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.disk.reserve import RECOVERY
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.engine.durability.disk_schedule import DiskSchedule
 from exdbsql.engine.durability.replay_cost import ReplayCost
-from exdbsql.engine.log.wal import CheckpointFile, WriteAheadLog
+from exdbsql.engine.durability.space_schedule import SpaceSchedule
+from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog
 from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.placement.sizes import bytes_in_memory
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.shortages import SHORTAGES
 from exdbsql.schema.errors import Error
 
 log = logging.getLogger("exdbsql.engine")
@@ -80,6 +85,10 @@ class Checkpoints:
         self._ddl_thread = 0
         self._schedule = DiskSchedule(database.disk, log, lambda: self._cost.load_s())
         self._ticker = Ticker("checkpoints", self._tick, database.supervisor)
+        self._space, reserve = SpaceSchedule(database, log), database.disk.reserve
+        if not isinstance(log, LogReader):
+            reserve.follow(log, partial(_memory_bytes, database), is_node=log.format_version == NODE_FORMAT)
+            reserve.lend(RECOVERY)
 
     def follow(self) -> None:
         """Count the schema changes of the database from now on. Its state is that of the newest checkpoint."""
@@ -103,20 +112,26 @@ class Checkpoints:
         grown = self._log.size - self._put_off
         is_large = grown > SMALL_LOG and grown > self._log.checkpoint_size
         is_slow = self._cost_s > self._due_at_s or (self._schedule.is_due() and self._saves_disk())
-        return (is_large or is_slow) and not (self.is_under_way or self._is_logging_parts())
+        return (is_large or is_slow or self._space.is_due()) and not (self.is_under_way or self._is_logging_parts())
 
     def _is_logging_parts(self) -> bool:
         return (redo := self._database.redo) is not None and redo.is_logging_parts
 
     def start_thread(self) -> None:
         """Write checkpoints in the background whenever the disk is open. Recovery must have ended."""
-        self._database.disk.add_ticker(self._ticker)
+        disk = self._database.disk
+        disk.add_ticker(self._ticker)
+        disk.reserve.on_shortage = self._ticker.start
+        disk.reserve.take_back(RECOVERY)
+        if self._log.format_version == NODE_FORMAT:  # an idle node must also notice that its disk is full
+            self._ticker.start()
 
     def _tick(self) -> bool:
         if self._database.disk.failure is not None:
             return False
+        self._database.disk.reserve.measure()
         with self._writing, suppress(DiskError):  # the disk may have just been closed
-            if not self.is_under_way:
+            if self._database.disk.is_open and not self.is_under_way:
                 self._schedule.tick()
         if (make := self._content()) is None:
             return False
@@ -129,6 +144,8 @@ class Checkpoints:
         disk = self._database.disk
         if not disk.is_open or disk.failure is not None or not self._saves_disk():
             return False
+        if disk.shortage:  # a replay would need room for new table files
+            return True
         self._schedule.review(is_idle=True)
         return self._schedule.is_due() or self._log.size > max(SMALL_LOG, self._log.checkpoint_size)
 
@@ -218,6 +235,7 @@ class Checkpoints:
 
     def _start(self, make: Callable[[], Content]) -> None:
         self._schedule.begin()
+        self._space.begin()
         self._database.disk.flush()  # outside the commit lock, under which `make` flushes the rest
         file, head, records = make()
         self._rest, self.is_under_way = (file, records), True
@@ -240,11 +258,15 @@ class Checkpoints:
         self._rest, self.is_under_way, self._put_off = None, False, 0
         self._due_at_s = self._next_due_at_s
         self._schedule.finish()
+        self._space.end()
 
     def _give_up(self, error: Error) -> None:
         self._abandon()
         self._put_off, self._due_at_s = self._log.size, self._limit_s()
         self._schedule.give_up()
+        if error.sqlstate in SHORTAGES:
+            self._space.retry()
+            self._ticker.start()
         log.warning("no checkpoint could be written, so the log keeps growing: %s", error)
 
     def _abandon(self) -> None:
@@ -254,3 +276,8 @@ class Checkpoints:
             file, records = rest
             file.abandon()
             records.close()
+        self._space.end()
+
+
+def _memory_bytes(database: EngineState) -> int:
+    return sum(bytes_in_memory(store) for store in list(database.tables_by_id.values()) if not store.is_on_disk)

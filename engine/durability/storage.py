@@ -73,6 +73,7 @@ class Storage:
         self.counters = self._log.counters
         self._checkpoints = Checkpoints(self._log, self.engine, lambda: self._content)
         self.schema = ""
+        self._is_closing = False
 
     @classmethod
     def open(
@@ -137,6 +138,8 @@ class Storage:
 
     def _keep_sequence(self, sequence_id: int, upcoming: int) -> None:
         engine = self.engine
+        if not self._is_closing:  # or refused inserts would use up the reserve
+            engine.disk.reserve.require()
         with engine.commit_lock:
             if engine.redo is not None and engine.sequences.is_promised(sequence_id, upcoming):
                 engine.redo.sequence(sequence_id, upcoming)
@@ -196,6 +199,7 @@ class Storage:
 
     def close(self) -> None:
         """Flush pending data and unlock the directory. Closing twice is allowed."""
+        self._is_closing = True
         self._checkpoints.close()
         with contextlib.suppress(Error):  # a log that takes no more
             self.engine.sequences.keep_exactly()

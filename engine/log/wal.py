@@ -3,6 +3,7 @@
 ::
 
     lock                          held by the process that has the database open
+    ballast                       holds space for a full disk; nothing reads it
     000000000007.checkpoint       the complete state at the start of segment 7
     000000000007.tables/          the files of tables on disk, if that checkpoint refers to any
     000000000007.wal              later changes
@@ -42,12 +43,14 @@ from struct import Struct
 from time import monotonic
 from typing import Final
 
+from exdbsql.engine.disk.reserve import BALLAST
 from exdbsql.engine.log import lock_file
 from exdbsql.engine.log.counters import LogCounters
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.disk_sync import make_folder, sync_data, sync_file, sync_folder
+from exdbsql.schema.base.disk_sync import make_folder, open_folder, sync_data, sync_file, sync_folder
 from exdbsql.schema.base.file_offsets import write_at
 from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.shortages import file_sqlstate
 from exdbsql.schema.errors import OperationalError
 
 log = logging.getLogger("exdbsql.engine")
@@ -78,7 +81,6 @@ _TABLES: Final = ".tables"
 WORKING_TABLES: Final = "working.tables"
 RESTORING: Final = "restore-in-progress"
 """A directory with a file of this name is incomplete."""
-_NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT)
 _sync_file: Final = sync_data
 
 
@@ -99,9 +101,8 @@ def framed(record: bytes, synced: int = 0) -> bytes:
 
 
 def io_error(path: Path, problem: OSError, hint: str | None = None) -> OperationalError:
-    """Convert a file system error to SQLSTATE 53100 (disk full) or 58030."""
-    state = states.DISK_FULL if problem.errno in _NO_SPACE else states.IO_ERROR
-    return OperationalError(f"{path}: {problem.strerror or problem}", sqlstate=state, hint=hint)
+    """Convert a file system error to SQLSTATE 53100 (disk full), 53000 (no file descriptor) or 58030."""
+    return OperationalError(f"{path}: {problem.strerror or problem}", sqlstate=file_sqlstate(problem), hint=hint)
 
 
 class WriteAheadLog:
@@ -113,6 +114,8 @@ class WriteAheadLog:
         end: the total bytes appended since the log was opened.
         size: the bytes in the segments that recovery would read.
         checkpoint_size: the bytes in the newest checkpoint.
+        unfinished_bytes: those in the checkpoint that is being written.
+        make_room: see :meth:`exdbsql.engine.disk.reserve.Reserve.release`.
         table_files: the folder and the inventory of that checkpoint, or None. Its first record must have been read.
     """
 
@@ -130,7 +133,8 @@ class WriteAheadLog:
         self.folder = folder
         self.counters = LogCounters()
         self.format_version = format_version
-        self.size = self.checkpoint_size = 0
+        self.size = self.checkpoint_size = self.unfinished_bytes = 0
+        self.make_room: Callable[[int, bool], bool] = lambda size, can_wait: False
         self.table_files: tuple[Path, bytes] | None = None
         self._number = self._number_read = 0
         if not is_restoring:
@@ -284,11 +288,11 @@ class WriteAheadLog:
 
     # ---- what commits do ----
 
-    def append(self, record: bytes) -> None:
+    def append(self, record: bytes, can_wait: bool = False, attempts: int = 4) -> None:
         """Append a record. It survives a process crash at once, and a system crash after `sync`.
 
         An interrupted call leaves nothing in the log. The interpreter delivers interrupts at calls, so none arrives
-        between the last write and the caller's next call.
+        between the last write and the caller's next call. `can_wait` says that the caller repeats a refused call.
 
         Raises:
             OperationalError: 53100, 58030: the file system refuses; nothing has been written. The log has failed
@@ -306,14 +310,16 @@ class WriteAheadLog:
                 os.ftruncate(self._file, length)
             self._write(data, length)
             self._length, self.size, self.end = grown
+            self._refused_until = 0.0
             self.counters.records += 1
             self.counters.record_bytes += self._length - length
         except BaseException as problem:
             self._take_back(length)
             if isinstance(problem, OSError):
-                is_full = problem.errno in _NO_SPACE
-                if is_full and self._checkpoint is not None and self._checkpoint.abandon():
-                    return self.append(record)
+                is_full, checkpoint = file_sqlstate(problem) == states.DISK_FULL, self._checkpoint
+                may_retry = is_full and attempts > 1  # another program may take the room first
+                if may_retry and (self.make_room(len(data), can_wait) or (checkpoint and checkpoint.abandon())):
+                    return self.append(record, can_wait, attempts - 1)
                 self._refused_until = monotonic() + REFUSED_WRITE_S
                 hint = "Free disk space" if is_full else "Correct the cause"
                 if self.format_version == FORMAT:
@@ -330,7 +336,7 @@ class WriteAheadLog:
 
     @property
     def is_failing(self) -> bool:
-        """Whether the log has failed for good, or the file system has recently refused a write."""
+        """Whether the log has failed for good, or the file system has recently refused the last write."""
         return self._failure is not None or monotonic() < self._refused_until
 
     def _refuse_where_over(self) -> None:
@@ -462,14 +468,27 @@ class WriteAheadLog:
             self._refuse_where_over()
             self._trim()
             self._sync()
-            former = self._file
-            self._continue(self._number + 1)
-            os.close(former)
+            if not self._is_unused():
+                former = self._file
+                self._continue(self._number + 1)
+                os.close(former)
             self._note_synced()
         self._checkpoint = CheckpointFile(self, self._number)
         return self._checkpoint
 
+    def _is_unused(self) -> bool:
+        """Whether only a failed checkpoint has used the segment. Repeated attempts must not fill the disk."""
+        paths = (self._path(self._number, kind) for kind in (_CHECKPOINT, _CHECKPOINT + _UNFINISHED, _TABLES))
+        return self._checkpoint is not None and self._length == _HEADER.size and not any(map(os.path.exists, paths))
+
     def _continue(self, number: int) -> None:
+        try:
+            with open_folder(self.folder) as sync_names:  # first, because `_remove_segment` must not lack a descriptor
+                self._open_segment(number, sync_names)
+        except OSError as problem:
+            raise io_error(self.folder, problem) from problem
+
+    def _open_segment(self, number: int, sync_names: Callable[[], object]) -> None:
         path = self._path(number, _SEGMENT)
         file, is_new = -1, not path.exists()
         try:
@@ -480,22 +499,22 @@ class WriteAheadLog:
                     raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
                 length = _HEADER.size
                 sync_file(file)
-                sync_folder(self.folder)
+                sync_names()
             self._file, self._number, self._length = file, number, length
         except BaseException as problem:
             if file >= 0:
                 os.close(file)
             if is_new and path.exists():
-                self._remove_segment(path)
+                self._remove_segment(path, sync_names)
             if isinstance(problem, OSError):
                 raise io_error(path, problem) from problem
             raise
 
-    def _remove_segment(self, path: Path) -> None:
+    def _remove_segment(self, path: Path, sync_names: Callable[[], object]) -> None:
         """Undo the start of a segment. The previous one may continue only if it is the last one on disk (rule 2)."""
         try:
             path.unlink()
-            sync_folder(self.folder)
+            sync_names()
         except OSError as problem:
             self._fail(problem)
 
@@ -580,6 +599,7 @@ class CheckpointFile:
         self._aside = self._path.with_suffix(_CHECKPOINT + _UNFINISHED)
         self.table_files: tuple[Path, bytes] | None = None
         self._unsynced = 0
+        self._is_abandoned = False
         self._using = new_lock()
         self._header = _HEADER.pack(MAGIC, owner.format_version)
         try:
@@ -597,6 +617,7 @@ class CheckpointFile:
         written = self._file.write(data)
         while written < len(data):
             written += self._file.write(memoryview(data)[written:])
+        self._owner.unfinished_bytes += written
 
     def add_table_files(self, save: Callable[[Path], bytes]) -> None:
         """Before the first record, let `save` create a synced folder and return its inventory."""
@@ -638,7 +659,7 @@ class CheckpointFile:
                 if self.table_files is not None:
                     sync_folder(self._path.parent)  # the name of the folder must be durable first
                 self._aside.rename(self._path)
-            self._owner.table_files = self.table_files
+            self._owner.table_files, self._owner.unfinished_bytes = self.table_files, 0
             sync_folder(self._path.parent)
             self._owner.counters.checkpoints += 1
             self._owner.counters.checkpoint_sync_s += monotonic() - start
@@ -649,6 +670,9 @@ class CheckpointFile:
     def abandon(self) -> bool:
         """Delete the checkpoint if it is unfinished, and return whether it was. Any thread may call this."""
         with self._using, contextlib.suppress(OSError):
+            if self._is_abandoned:  # a successor may have its name
+                return False
+            self._is_abandoned, self._owner.unfinished_bytes = True, 0
             self._file.close()
             self._aside.unlink()
             shutil.rmtree(self._path.with_suffix(_TABLES), ignore_errors=True)
@@ -668,7 +692,8 @@ def refuse_unfinished_restore(folder: Path) -> None:
 
 def is_free(folder: Path) -> bool:
     """Whether a directory is empty or holds a database, possibly a partly initialized one."""
-    names = {path.name for path in folder.iterdir()} - {lock_file.LOCK_FILE, "lost+found", RESTORING, WORKING_TABLES}
+    ignored = {lock_file.LOCK_FILE, "lost+found", BALLAST, RESTORING, WORKING_TABLES}
+    names = {path.name for path in folder.iterdir()} - ignored
     return not names or any(re.fullmatch(r"\d+\.(wal|checkpoint)(\.new)?", name) for name in names)
 
 

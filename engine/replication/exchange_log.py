@@ -49,6 +49,7 @@ class ExchangeLog:
         """Log a prepared exchange, or return False if logging is off."""
         while (redo := self._database.redo) is not None:
             begun = self._log_state(pending)
+            self._database.disk.reserve.require()
             pending.progress = Progress(Phase.LOGGING, 0, pending.rows)
             staged = [one.staged_pieces() for one in pending.live() if pending.is_large]
             for number, piece in enumerate(chain(*staged)):

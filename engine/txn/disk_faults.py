@@ -1,6 +1,7 @@
-"""Keeps faults of the table files from damaging a database.
+"""Keeps a full disk and faults of the table files from damaging a database.
 
-1. A commit to a table on disk is refused before it is logged, unless the disk has room for it.
+1. A commit is refused before it is logged or proposed, unless it fits beside the reserve
+   (:mod:`exdbsql.engine.disk.reserve`) or only removes data.
 2. If a logged commit cannot be applied for any reason, the database halts. Its version is never published, so open
    snapshots stay right. The log has the commit, and the next start applies it.
 """
@@ -18,6 +19,8 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.placement.sizes import added_bytes
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS, SYSTEM_TABLES
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, INTERNAL_ERROR, IO_ERROR
 
 if TYPE_CHECKING:
@@ -26,18 +29,42 @@ if TYPE_CHECKING:
 log = logging.getLogger("exdbsql.engine")
 
 _FEW_DELETIONS: Final = 1000
-"""They may use the reserve. The TRUNCATE of a small table consists of deletions."""
+_DELETION_BYTES: Final = 200
+"""More deletions may use the reserve only if so much is available for each. A TRUNCATE can consist of deletions."""
+_REMOVALS: Final = (ddl.DropTable, ddl.DropIndex, ddl.DropView, ddl.DropSchema, ddl.DropDatabase, ddl.NoEffect)
+_BOOKKEEPING: Final = SYSTEM_TABLES.keys() - {LARGE_OBJECTS.id, LARGE_OBJECT_PAGES.id}
 _FEW_ROWS: Final = 8
 """So many rows are taken to fit the reserve of the disk."""
 
 
 def require_room(database: "EngineState", transaction: Transaction) -> None:
     """Raise DiskError under rule 1."""
-    changes = [(store, own.writes) for store, own in transaction.by_table.items() if store.is_on_disk and own.writes]
-    if any(len(writes) > _FEW_DELETIONS or any(writes.values()) for _, writes in changes):
-        database.disk.require_room(sum([_needed_bytes(store, writes) for store, writes in changes]))
-    elif changes:
-        database.disk.require_writable()
+    disk, needed = database.disk, 0
+    if disk.is_open:
+        changes = [
+            (store, own.writes) for store, own in transaction.by_table.items() if store.is_on_disk and own.writes
+        ]
+        if changes:
+            disk.require_writable()
+            needed = sum([_needed_bytes(store, writes) for store, writes in changes])
+        elif database.redo is None:
+            return
+    if not disk.reserve.has_room(needed) and needs_room(database, transaction):
+        disk.reserve.require(needed)
+
+
+def needs_room(database: "EngineState", transaction: Transaction) -> bool:
+    """Whether a transaction stores anything, or deletes too many rows for the reserve."""
+    for step in () if transaction.catalog is None else transaction.catalog.steps:
+        if not isinstance(step, (*_REMOVALS, ddl.AlterSequence)):  # TRUNCATE can restart sequences
+            return True
+    stored = [
+        own.writes
+        for store, own in transaction.by_table.items()
+        if (store.is_on_disk or not store.definition.is_temporary) and store.definition.id not in _BOOKKEEPING
+    ]
+    limit = max(_FEW_DELETIONS, database.disk.reserve.available // _DELETION_BYTES)
+    return sum(map(len, stored)) > limit or any(any(writes.values()) for writes in stored)
 
 
 def _needed_bytes(store: TableStore, writes: Writes) -> int:

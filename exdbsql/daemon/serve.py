@@ -31,6 +31,7 @@ from exdbsql.common.schedule import Schedule, running
 from exdbsql.daemon.authentication import auth_policy
 from exdbsql.daemon.config import ExchangeSection, NodeConfig
 from exdbsql.daemon.log_writer import Output
+from exdbsql.daemon.patient_imports import patient_imports
 from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
@@ -78,7 +79,7 @@ def serve(
         Error: the node cannot start or go on: a schema with a mistake, a port in use, an id that is taken, another
             dictionary than the cluster's. The message says which.
     """
-    with short_collections():
+    with short_collections(), patient_imports():
         if say is not None:
             NodeProcess(config, say, greeting).run(until_eof)
             return

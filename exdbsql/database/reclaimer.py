@@ -18,7 +18,7 @@ from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.collector import collect_all
 
 WORTH_BYTES: Final = 4 * 2**20
-"""Less is left to the next statement and the collector's own runs."""
+"""Less is left to the next statement and the collector's own runs, unless the disk is full."""
 
 _PAUSES_S: Final = (0.01, 0.1, 1.0, 5.0)
 """Before each attempt. The statement that discarded a table holds it for a moment longer."""
@@ -45,8 +45,11 @@ class Reclaimer:
         self._reported_bytes += sum(discarded.values())
         self._start_if_due()
 
+    def _worth_bytes(self) -> int:
+        return 1 if self._engine.disk.shortage else WORTH_BYTES
+
     def _start_if_due(self) -> None:
-        if self._reported_bytes >= WORTH_BYTES and self._running.acquire(blocking=False):
+        if self._reported_bytes >= self._worth_bytes() and self._running.acquire(blocking=False):
             try:
                 self._engine.supervisor.start_bare("reclaimer", self._run)
             except RuntimeError:  # the interpreter is exiting, or has no thread to spare
@@ -65,10 +68,10 @@ class Reclaimer:
         pauses: list[float] = []
         version, floor, since = 0, None, monotonic()
         while True:
-            if self._reported_bytes >= WORTH_BYTES:
+            if self._reported_bytes >= self._worth_bytes():
                 self._take_reported(waiting)
                 version, pauses, since = self._engine.head[0], list(_PAUSES_S), monotonic()
-            if sum(waiting.values()) < WORTH_BYTES:
+            if sum(waiting.values()) < self._worth_bytes():
                 self.note(dict(waiting))
                 return
             before, floor = floor, self._engine.snapshots.oldest_floor()

@@ -13,6 +13,7 @@ from aiohttp.http import HttpProcessingError
 
 from exdbsql.auth.authenticator import Authenticator
 from exdbsql.auth.limits import PendingConnections
+from exdbsql.cluster.threads.accept_failures import AcceptFailures
 from exdbsql.cluster.threads.descriptors import descriptors_of
 from exdbsql.common.address import Address
 from exdbsql.common.forking import close_in_children, let_go
@@ -116,6 +117,7 @@ class HttpService:
             self._routes.handle, handler_cancellation=True, logger=log, access_log=None, auto_decompress=False
         )
         connections = PendingConnections(MAX_CONNECTIONS)
+        self._loop.set_exception_handler(AcceptFailures())
         server = await self._loop.create_server(
             lambda: HttpConnection(handlers(), self._certificate, connections), address.host, address.port
         )

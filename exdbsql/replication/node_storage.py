@@ -47,6 +47,7 @@ from exdbsql.replication.node_records import (
     save_record,
 )
 from exdbsql.replication.node_recovery import Joined, NodeRecovery
+from exdbsql.schema.base.shortages import SHORTAGES
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.conflict_policy import NEWEST_WINS
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
@@ -376,12 +377,15 @@ class NodeStorage:
             return
         engine = self.engine
         hard = (save.term, save.voted_for, save.voted_incarnation)
+        if save.entries and engine.disk.is_open:  # an entry cannot wait as safely while it is applied
+            engine.disk.require_buffers()
         with engine.commit_lock:
-            self._log.append(save_record(save))
+            self._log.append(save_record(save), can_wait=bool(save.entries))
         if save.entries or hard != self._hard or save.first_index != self._next_index:
             self._log.sync()
         self._hard, self._next_index, self._keeps_log = hard, save.first_index + len(save.entries), True
         self._cluster, self._committed = save.cluster, save.committed
+        engine.disk.reserve.has_room()  # here rather than in the event loop
         if self._checkpoints.is_under_way:
             self._checkpoints.advance(is_brief=True)
 
@@ -408,6 +412,10 @@ class NodeStorage:
     def is_checkpointing(self) -> bool:
         """Whether a checkpoint is under way."""
         return self._checkpoints.is_under_way
+
+    def make_room(self) -> None:
+        """Free some of the reserve for a small file."""
+        self.engine.disk.reserve.release(0, can_wait=True)
 
     def end(self, checkpoint: Callable[[], Checkpoint | None]) -> None:
         """Write a checkpoint, if the next start would repeat a large exchange or much work on disk."""
@@ -438,7 +446,11 @@ class NodeStorage:
         if not self.is_alone:
             self._replication.save_kept_rows()  # the checkpoint replaces their only copy on disk
             self.has_detached_changes, self.is_alone = False, True
-            self._checkpoints.write_whole(self._without_log)
+            try:
+                self._checkpoints.write_whole(self._without_log)
+            except OperationalError:
+                self.is_alone = False  # the call may be repeated
+                raise
             self._is_replaced = self._keeps_log = False
 
     def replaced(self) -> None:
@@ -497,8 +509,8 @@ class NodeStorage:
 
             try:
                 self._checkpoints.write_whole(make)
-            except BaseException:  # it ends the node
-                self._is_over = True
+            except BaseException as problem:  # the node ends, or tries again after a shortage
+                self._is_over |= not (isinstance(problem, OperationalError) and problem.sqlstate in SHORTAGES)
                 raise
             self.is_alone = self._is_replaced = False
             self._keeps_log = True

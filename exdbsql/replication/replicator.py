@@ -44,6 +44,7 @@ from exdbsql.engine.compat.level_3 import level_4_forms
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.txn.commits import PreparedCommit
+from exdbsql.engine.txn.disk_faults import needs_room
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.replication import commit_ids, early_data, large_rows
@@ -57,6 +58,7 @@ from exdbsql.replication.node_local_writes import with_local_writes
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.notification_relay import NotificationRelay
 from exdbsql.replication.peer_builds import BuildService
+from exdbsql.replication.quorum_space import quorum_shortage
 from exdbsql.replication.ranges.keeper import RangeKeeper
 from exdbsql.replication.rehearsals import Peers, rehearse_commit
 from exdbsql.replication.sql_addresses import SqlAddresses
@@ -78,6 +80,9 @@ from exdbsql.schema.errors import (
 )
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types import codec
+
+_UNTESTED_BYTES: Final = 16 << 10
+"""The margin of the reserve covers shorter commands."""
 
 _NEVER_REACHED: Final = 2**62
 """A number that no incarnation gives to a proposal."""
@@ -446,6 +451,8 @@ class Replication:
             if not self._engine.sends_keys:
                 self._activate_features(transaction)
             is_spilled = transaction.has_spilled and bool((rows := OutgoingRows(transaction)).tables)
+            if self.storage is not None:
+                self._require_room(transaction, rows.size() if is_spilled else 0)
             if is_spilled and self._may_stage(activates=True):
                 prepared, command = self._prepare_staged(token, transaction, rows, ahead)
             else:
@@ -455,6 +462,8 @@ class Replication:
                 command = self._command_of(token, prepared, transaction, ahead)
             if len(command) > large_rows.ROW_LIMIT:
                 large_rows.check_commit(prepared)
+            if len(command) > _UNTESTED_BYTES:
+                self._require_room_for(prepared, len(command))
             if sent is not None:
                 command = with_notifications(sent, command)
             if prepared.local_reads and self.node.feature_level >= STORED_READS:
@@ -477,6 +486,22 @@ class Replication:
                 self.log.early.drop(ahead)
             raise outcome
         self._settle(token, committed=True)
+
+    def _require_room(self, transaction: Transaction, size: int = 0) -> None:
+        """Raise 53100 before the first part of a commit enters the log. Its `size` is stored twice."""
+        reserve, shortage = self._engine.disk.reserve, quorum_shortage(self.node.status())
+        if (shortage or not reserve.has_room(2 * size)) and needs_room(self._engine, transaction):
+            reserve.require(2 * size)
+            if shortage is not None:
+                raise shortage
+
+    def _require_room_for(self, prepared: PreparedCommit, size: int) -> None:
+        """A save cannot be refused, so a long command must fit beside the others in flight. A removal may use the reserve."""
+        reserve = self._engine.disk.reserve
+        if self.storage is not None and not (self._engine.disk.shortage and size < reserve.available // 4):
+            reserve.require(
+                size + sum(len(one.packed) for one in self._prepared.copy().values() if one is not prepared)
+            )
 
     def _command_of(
         self, token: bytes, prepared: PreparedCommit, transaction: Transaction, ahead: early_data.SentAhead | None
@@ -525,6 +550,8 @@ class Replication:
     def rehearse(self, transaction: Transaction) -> None:
         """See `rehearse_commit`."""
         if self._detachment is None:
+            if self.storage is not None:
+                self._require_room(transaction)
             self._activate_features(transaction)
             rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
 
@@ -712,6 +739,7 @@ class Replication:
 
     def close(self) -> None:
         """Leave the cluster. Prepared commits stay on disk, because the next incarnation may receive them."""
+        self._engine.disk.is_closing = True
         self._relay.wait()
         self.node.close()
         if self._ranges is not None:

@@ -147,11 +147,15 @@ class ReplicatedStateMachine:
         """
         if self.starting is not None:
             self.starting.play_before(index)
+        disk = self._engine.disk
         try:
+            disk.is_applying = True
             return self._apply(index, origin, command)
         except Exception as problem:
             self.has_failed = True
             raise cannot_apply(f"log entry {index} from node {origin.node_id}", problem) from problem
+        finally:
+            disk.is_applying = False
 
     def _apply(self, index: int, origin: Origin, command: bytes) -> object:
         if self._kept:

@@ -6,7 +6,9 @@ On macOS, ``fsync`` leaves data in the drive's volatile cache, and only ``F_FULL
 import errno
 import os
 import sys
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -31,12 +33,20 @@ def sync_data(descriptor: int) -> None:
 
 
 def sync_folder(folder: Path) -> None:
-    """Make the names in a folder durable. Windows has no such operation."""
+    """Make the names in a folder durable."""
+    with open_folder(folder) as sync:
+        sync()
+
+
+@contextmanager
+def open_folder(folder: Path) -> Iterator[Callable[[], object]]:
+    """Yield a function that syncs a folder and needs no further descriptor. Windows has no such operation."""
     if sys.platform == "win32":
+        yield lambda: None
         return
     descriptor = os.open(folder, os.O_RDONLY)
     try:
-        sync_file(descriptor)
+        yield partial(sync_file, descriptor)
     finally:
         os.close(descriptor)
 

@@ -84,6 +84,9 @@ class FileDisk:
     def end(self, checkpoint: object) -> None:
         """No last checkpoint is written."""
 
+    def make_room(self) -> None:
+        """It has no reserve."""
+
     def erase(self) -> None:
         self._log.close()
         for path in self.folder.iterdir():

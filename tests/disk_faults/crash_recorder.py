@@ -16,7 +16,7 @@ from unittest.mock import patch
 
 from crash_states import ROOT, Directory, File, after_kill, after_power_cut, cached, walk, write_state
 
-from exdbsql.engine.log.wal import WORKING_TABLES
+from exdbsql.engine.log.wal import BALLAST, WORKING_TABLES
 
 SYNCS = ("fsync", "fdatasync")
 CHANGES = ("pwrite", "ftruncate", "truncate", "rename", "replace", "unlink", "mkdir", "rmdir")
@@ -75,7 +75,7 @@ class Recorder:
                 self._record("promise")
 
     def _call(self, name, real, target, *arguments, **options):
-        if WORKING_TABLES in str(target):
+        if WORKING_TABLES in str(target) or str(target).endswith(BALLAST):
             return real(target, *arguments, **options)
         with self._lock:
             if self._has_ended:  # another thread waited for the lock while the descriptors were closed
@@ -117,7 +117,7 @@ class Recorder:
             return
         before, now, changes = inode.current, {}, {}
         for name in sorted(os.listdir(descriptor)):
-            if name.endswith((WORKING_TABLES, ".tables.tmp")):
+            if name.endswith((BALLAST, WORKING_TABLES, ".tables.tmp")):
                 continue
             if (identity := _identity(name, descriptor)) not in self._numbers:
                 self._hold(name, len(self._inodes), descriptor)

@@ -1,20 +1,15 @@
-"""Databases, nodes, backups and restores on a full tmpfs. test_full_disk.py runs these tests."""
+"""Databases, backups and restores on a full tmpfs. test_full_disk.py runs these tests."""
 
 import itertools
 import os
 import subprocess
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from random import Random
 
 import pytest
-from http_client import readiness
 
 import exdbsql
-import forked
-import loopback
-from exdbsql.daemon.initialize import InitPlan, write_cluster
 from exdbsql.engine.placement import settings
-from local_cluster import running
 from waiting import eventually
 
 SIZE = 4 << 20
@@ -42,7 +37,7 @@ def small(mount, tmp_path):
 
 @contextmanager
 def full(folder, free=0):
-    with open(folder / "filler", "wb", buffering=0) as file:
+    with open(folder / "filler", "wb", buffering=0) as file, suppress(OSError):  # it may be full already
         file.truncate(file.write(bytes(SIZE)) - free)
     yield
     (folder / "filler").unlink()
@@ -129,6 +124,7 @@ def test_creation_can_be_repeated(small, pages):
 @pytest.mark.parametrize("free", [0, 4096, 5 * ROW])
 def test_a_failed_checkpoint_leaves_nothing(small, free):
     with filled(exdbsql.connect(small / "db")) as con:
+        (small / "db/ballast").unlink()
         with full(small, free), no_space(small):
             con.session._database.storage.write_checkpoint()
         assert not any(small.glob("db/*.new"))
@@ -142,6 +138,8 @@ def test_the_log_takes_the_space_of_an_unfinished_checkpoint(small, caplog):
         storage._checkpoints.begin(storage._content)
         insert(con, 10)
         assert any(small.glob("db/*.new"))
+        storage.engine.disk.reserve.measure()
+        (small / "db/ballast").unlink()
         with full(small):
             insert(con, 11)
         assert "no checkpoint could be written" in caplog.text
@@ -166,38 +164,33 @@ def test_backup_and_restore(small, free):
     assert stored(small / "db") == 11
 
 
-def test_the_other_nodes_continue(mount, tmp_path):
-    base, folder = loopback.free_ports(9).start, tmp_path / "cluster"
-    for path in write_cluster(folder, InitPlan(sql_port=base, cluster_port=base + 3, http_port=base + 6))[:3]:
-        path.write_text(path.read_text().replace("is_disk = false", "is_disk = true"))
-    disks, keys = [mount(folder / f"state{node}") for node in range(3)], itertools.count()
-    with running(folder, popen=forked.Popen) as cluster:
-        filled(cluster.connect(0), rows=0).close()
-        for is_leader in (False, True):
-            with cluster.connect(0) as con:
-                victim = (int(dict(con.execute("SHOW CLUSTER").fetchall())["leader"].split()[-1]) + (not is_leader)) % 3
-            other = (victim + 1) % 3
-            with full(disks[victim]), cluster.connect(other) as con:
-                for _ in range(2):  # a restart on the full disk fails in the same way
-                    if victim not in cluster.processes:
-                        cluster.start(victim)
-                    insert(con, next(keys))
-                    assert cluster.processes[victim].wait(30) != 0
-                    del cluster.processes[victim]
-                    print(cluster.log(victim))
-                    assert "No space left on device" in cluster.log(victim, lines=4)
-                    assert readiness(cluster.status_page(victim)) is None
-                insert(con, last := next(keys))
-                eventually(lambda node=other: readiness(cluster.status_page(node)) == "ready")
-                assert exdbsql.verify(disks[victim]).warnings == []
-            cluster.start(victim)
-            eventually(lambda node=victim: readiness(cluster.status_page(node)) == "ready")
-            with cluster.connect(victim) as con:
-                assert count(con) == last + 1
-            assert "Traceback" not in cluster.log(victim, lines=1000)
-        with cluster.connect(0) as con:
-            con.execute("CREATE LOCAL TABLE own (body text)")
-            with full(disks[0], free=ROW), no_space(disks[0]):
-                con.execute("INSERT INTO own VALUES (repeat('x', 100000))")
-            eventually(lambda: "disk" in readiness(cluster.status_page(0)))
-            assert con.execute("INSERT INTO own VALUES (repeat('x', 100000))").rowcount == 1
+@pytest.mark.parametrize("storage", ["memory", "disk"])
+@pytest.mark.parametrize("removal", ["DROP TABLE waste", "TRUNCATE waste RESTART IDENTITY"])
+def test_a_removal_makes_room_after_a_restart(small, monkeypatch, storage, removal):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(storage, cache=1 << 20))
+    with filled(exdbsql.connect(small / "db")) as con:
+        con.execute("CREATE TABLE waste (id serial, body bytea)")
+        with no_space(small):
+            while True:
+                con.execute("INSERT INTO waste (body) VALUES (?)", [os.urandom(500)])
+    with full(small), exdbsql.connect(small / "db") as con:
+        con.autocommit, disk = True, con.session._database.engine.disk
+        assert (count(con), "is full" in disk.shortage) == (10, True)
+        for statement in ("UPDATE item SET id = -id", "CREATE INDEX ON item (id)", "SELECT lo_create(0)"):
+            with no_space(small):
+                con.execute(statement)
+        with suppress(OSError):
+            (small / "more").write_bytes(bytes(SIZE))
+        con.execute(removal)
+        eventually(lambda: disk.reserve.spare > SIZE // 8)
+        assert not disk.shortage
+        insert(con, 10)
+    assert stored(small / "db") == 11
+
+
+def test_updates_do_not_fill_a_small_disk_with_log(small, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.durability.space_schedule.PAUSE_S", 0.0)
+    with filled(exdbsql.connect(small / "db")) as con:
+        for _ in range(3 * SIZE // ROW):
+            con.execute("UPDATE item SET body = ? WHERE id = 0", [os.urandom(ROW)])
+    assert stored(small / "db") == 10

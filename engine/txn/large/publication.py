@@ -29,6 +29,7 @@ def preparing(database: "EngineState", changes: Sequence[tuple[TableStore, Write
             and must_move(database, store, writes)
         ):
             database.placement.move_to_disk(store)
-    database.disk.require_room(sum(writes.size for _, writes in changes if type(writes) is SpilledWrites))
+    if any(any(writes.values()) for _, writes in changes):  # a TRUNCATE of a few wide rows can spill too
+        database.disk.require_room(sum(writes.size for _, writes in changes if type(writes) is SpilledWrites))
     with nullcontext() if database.redo is None else database.redo.parts_ahead(changes, database.commit_lock):
         yield

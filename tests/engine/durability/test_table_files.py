@@ -77,7 +77,7 @@ def test_a_checkpoint_has_the_files_of_its_position(folder, tmp_path):
         con.execute("DELETE FROM item WHERE n < 10")
         con.execute("UPDATE item SET n = n + 1")
         eventually(lambda: not storage.has_checkpoint_work)
-    assert [path.suffix for path in sorted(folder.iterdir())] == [".checkpoint", ".tables", ".wal", ""]
+    assert [path.suffix for path in sorted(folder.iterdir())] == [".checkpoint", ".tables", ".wal", "", ""]
     shutil.copytree(folder, tmp_path / "copy")
     shutil.rmtree(folder)
     with opened(tmp_path / "copy") as (con, storage):

@@ -8,7 +8,6 @@ import pickle
 from array import array
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
-from errno import EDQUOT, ENOSPC
 from io import BytesIO
 from itertools import chain, islice
 from tempfile import TemporaryFile
@@ -19,6 +18,7 @@ from zlib import crc32
 from exdbsql.engine.query.runtime.spilling.work_area import WorkArea
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.shortages import file_sqlstate
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.values.record import Record
 
@@ -114,5 +114,5 @@ def buffered(area: WorkArea, rows: Iterable[Any]) -> list[Any] | RowFile:
 
 
 def _error(problem: OSError) -> OperationalError:
-    state = sqlstate.DISK_FULL if problem.errno in (ENOSPC, EDQUOT) else sqlstate.IO_ERROR
+    state = file_sqlstate(problem)
     return OperationalError(f"could not use a temporary file for the query: {problem.strerror}", sqlstate=state)

@@ -1,0 +1,88 @@
+"""A database resumes after the process has run out of file descriptors."""
+
+import errno
+import itertools
+import os
+import resource
+from contextlib import contextmanager, suppress
+from unittest.mock import patch
+
+import pytest
+from crash_recorder import Checker, Recorder
+
+import exdbsql
+from exdbsql.engine.placement import settings
+from waiting import eventually
+
+pytestmark = pytest.mark.slow
+
+
+@contextmanager
+def no_descriptors():
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (3, limits[1]))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+
+
+def create(folder):
+    con = exdbsql.connect(folder)
+    con.autocommit = True
+    con.execute("CREATE TABLE item (body bytea)")
+    return con
+
+
+def insert(con, size=20_000):
+    try:
+        return con.execute("INSERT INTO item VALUES (?)", [os.urandom(size)]).rowcount
+    except exdbsql.OperationalError as error:
+        assert (error.sqlstate, "Too many open files" in error.message) == ("53000", True)
+        return 0
+
+
+def stored(folder):
+    with exdbsql.connect(folder) as con:
+        return con.execute("SELECT count(*) FROM item").fetchone()[0]
+
+
+@pytest.mark.rocksdb
+def test_flushes_and_checkpoints_resume(tmp_path, monkeypatch):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", cache=1 << 20))
+    con = create(tmp_path)
+    storage, rows = con.session._database.storage, insert(con)
+    with no_descriptors():
+        rows += sum(insert(con) for _ in range(100))
+        storage._checkpoints.begin(storage._content)
+        checkpoints = storage.counters.checkpoints
+    assert rows < 30
+    eventually(lambda: insert(con))
+    eventually(lambda: storage.counters.checkpoints > checkpoints, deadline_s=60)
+    assert sum(insert(con) for _ in range(100)) == 100
+    with no_descriptors():
+        con.close()
+    assert stored(tmp_path) == rows + 101
+
+
+@pytest.mark.memory_store
+def test_each_opening_of_a_checkpoint_can_fail_before_a_power_cut(tmp_path):
+    def expect(found, rows=0):
+        assert found >= rows
+
+    def opening(path, *arguments, real=os.open, **options):
+        if "dir_fd" not in options and next(calls) >= allowed:  # the recorder passes that option
+            raise OSError(errno.ENFILE, os.strerror(errno.ENFILE))
+        return real(path, *arguments, **options)
+
+    with create(tmp_path / "live") as con, Recorder(tmp_path / "live") as disk:
+        storage = con.session._database.storage
+        for allowed in range(5):
+            for _ in range(2):
+                calls = itertools.count()
+                with patch.object(os, "open", opening), suppress(exdbsql.OperationalError):
+                    storage.write_checkpoint()
+            assert insert(con, 1)
+            disk.promise(rows=allowed + 1)
+        assert storage.counters.checkpoints > 1
+    Checker(tmp_path / "crashed", stored, expect).check(disk.points)

@@ -1,0 +1,133 @@
+"""Node processes outlast full disks and a lack of file descriptors."""
+
+import os
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+import psycopg
+import pytest
+from psycopg.errors import DiskFull
+from sick_nodes import NODES, SickCluster, missing
+
+from waiting import eventually
+
+pytestmark = [pytest.mark.skipif(bool(missing()), reason=missing()), pytest.mark.rocksdb, pytest.mark.timeout(300)]
+MEGABYTES, ROW = 24, 100_000
+TABLES = ("memory", "disk")
+
+
+class SmallCluster(SickCluster):
+    def configure(self):
+        super().configure()
+        for path in self.folder.glob("node*.toml"):
+            path.write_text(path.read_text().replace("[database]\n", '[database]\ndisk_cache = "4MB"\n'))
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    with SmallCluster(tmp_path / "cluster", disk_megabytes=MEGABYTES, sync_s=0) as cluster:
+        for name in TABLES:
+            cluster.sql(0, f"CREATE TABLE {name} (id serial PRIMARY KEY, body bytea) WITH (storage = {name})")
+        yield cluster
+        print(*(cluster.log(node)[-3000:] for node in NODES), sep="\n")
+        assert all(map(cluster.is_running, NODES))
+
+
+def insert(cluster, node, table, rows=1):
+    """Return the number of rows that were accepted before the first 53100."""
+    done = 0
+    with suppress(DiskFull), cluster.connect(node) as connection:
+        while done < rows:
+            done += connection.execute(f"INSERT INTO {table} (body) VALUES (%b)", [os.urandom(ROW)]).rowcount
+    return done
+
+
+def soon(condition):
+    def holds():
+        with suppress(psycopg.OperationalError):
+            return condition()
+
+    eventually(holds, deadline_s=60)
+
+
+def expect_rows(cluster, table, rows):
+    soon(lambda: all(cluster.sql(node, f"SELECT count(*) FROM {table}") == [(rows,)] for node in NODES))
+
+
+def expect_room(cluster, table):
+    for node in NODES:
+        soon(lambda node=node: insert(cluster, node, table))
+    cluster.wait_healthy()
+
+
+def test_equal_disks_fill_together(cluster):
+    for table in TABLES:
+        with ThreadPoolExecutor(6) as pool:
+            rows = sum(pool.map(lambda node, table=table: insert(cluster, node, table, 1000), [*NODES] * 2))
+        assert 40 < rows < 250
+        expect_rows(cluster, table, rows)
+        cluster.sql(1, f"TRUNCATE {table}")
+        soon(lambda: all(shutil.disk_usage(disk.files).used < 6 << 20 for disk in cluster.disks))
+        expect_room(cluster, table)
+
+
+def test_another_program_fills_all_disks_and_the_nodes_restart(cluster):
+    assert (insert(cluster, 0, "memory", 10), insert(cluster, 0, "disk", 60)) == (10, 60)
+    expect_rows(cluster, "disk", 60)
+    for node in NODES:
+        cluster.kill(node)
+        cluster.disks[node].fill()
+    for node in NODES:
+        cluster.start(node)
+    expect_rows(cluster, "disk", 60)
+    for disk in cluster.disks:
+        disk.fill()
+    cluster.sql(2, "DROP TABLE disk")
+    expect_room(cluster, "memory")
+    expect_rows(cluster, "memory", 13)
+
+
+def test_one_full_node_waits_and_resumes(cluster):
+    for table in TABLES:
+        victim = (cluster.leader() + (table == "disk")) % 3
+        with cluster.fault("full disk", victim):
+            assert insert(cluster, (victim + 1) % 3, table, 45) == 45
+            soon(lambda victim=victim: not cluster.is_ready(victim))
+            assert cluster.is_running(victim)
+            if table == "memory":
+                assert "waits until it can write" in cluster.log(victim)
+                cluster.processes[victim].terminate()
+                cluster.processes[victim].wait(30)
+                cluster.start(victim)
+                soon(lambda victim=victim: cluster.log(victim).count("is full") > 1)
+        cluster.wait_healthy()
+        expect_rows(cluster, table, 45)
+        cluster.sql(0, f"DROP TABLE {table}")
+
+
+def test_a_node_with_room_refuses_writes_that_need_full_nodes(cluster):
+    cluster.sql(2, "CREATE LOCAL TABLE own (body bytea)")
+    with cluster.fault("full disk", 0), cluster.fault("full disk", 1):
+        soon(lambda: str(cluster.status(2)).count("'full'") >= 2)
+        soon(lambda: not insert(cluster, 2, "memory"))
+        assert [insert(cluster, node, "own") for node in NODES] == [0, 0, 1]
+        cluster.sql(2, "DROP TABLE disk")
+    expect_room(cluster, "memory")
+
+
+def test_file_descriptors_run_out(cluster):
+    """The first round meets the opening of the table files and of modules. The second meets their flushes."""
+    victim, other = (cluster.leader() + 1) % 3, cluster.leader()
+    for rows in (25, 50):
+        with cluster.fault("no file descriptors", victim):
+            with pytest.raises(psycopg.OperationalError):
+                cluster.connect(victim, connect_timeout=2)
+            assert not cluster.is_ready(victim)
+            assert insert(cluster, other, "disk", 25) == 25
+            cluster.sql(other, f"CREATE TABLE t{rows} AS SELECT int4range(1, 2), 'a'::tsvector")
+        cluster.wait_healthy()
+        expect_rows(cluster, "disk", rows)
+    expect_room(cluster, "disk")
+    assert "out of system resource" not in cluster.log(victim)
+    assert len(cluster.digests("disk")) == 1
