@@ -33,11 +33,12 @@ def replaceable(database: EngineState, transaction: Transaction, stores: Collect
     """Return the tables of one TRUNCATE that `replace_by_empty` should empty. The others need a deletion of each row.
 
     An exchange needs a tombstone for each DISTRIBUTED row. In a cluster, an entry would empty a LOCAL table on all nodes.
+    A damaged table may be unable to list its rows.
     """
     is_standalone = database.sequence_log is None and not database.in_cluster
     kinds = (REPLICATED, TableKind.LOCAL) if is_standalone else (REPLICATED,) if database.in_cluster else ()
     allowed = [store for store in stores if store.kind in kinds and transaction.is_shared(store)]
-    found = [store for store in allowed if store.count() > FEW_ROWS]
+    found = [store for store in allowed if store.count() > FEW_ROWS or (store.is_on_disk and database.disk.damage)]
     if found and database.before_ddl is not None:
         database.before_ddl()
     if not (is_standalone or database.sends_keys):  # below feature level 3

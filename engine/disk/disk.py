@@ -13,6 +13,7 @@ import weakref
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from copy import copy
 from errno import ENOSPC
 from functools import cached_property, partial
 from itertools import count
@@ -20,18 +21,22 @@ from math import inf
 from pathlib import Path
 from typing import Final, TypeVar
 
+from exdbsql.engine.disk import forks
 from exdbsql.engine.disk.binding import HAS_ROCKSDB, require_rocksdb
 from exdbsql.engine.disk.damage import DamagedFiles
 from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.disk.garbage import WORTH_BYTES, Usage
 from exdbsql.engine.disk.key_space import BATCH_KEYS, PREFIX_BYTES, Claim, KeySpace, prefix_of
 from exdbsql.engine.disk.range_cache import RangeCache
+from exdbsql.engine.disk.renewal import Renewal
 from exdbsql.engine.disk.reserve import Reserve
 from exdbsql.engine.disk.rocks import LONGEST_DELAY_S, Cursor, Rocks, buffer_bytes
 from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, list_files, restore_files
+from exdbsql.engine.disk.scrub import FIRST_PASS_S, Scrub
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.base.shortages import awaiting_descriptors
+from exdbsql.schema.base.supervisor import Task
 from exdbsql.schema.sqlstate import INSUFFICIENT_RESOURCES, IO_ERROR
 
 T = TypeVar("T")
@@ -85,6 +90,9 @@ class Disk:
         self._dropped: deque[Usage] = deque()
         self._cursors: weakref.WeakSet[Cursor] = weakref.WeakSet()
         self._tickers = [Ticker("flushes", self._resume), Ticker("exdbsql-compaction", self.free_space)]
+        self.scrub, self._renewal = Scrub(), Renewal()
+        self.scrubbing, self._renewing = Task("scrub", self._scrub), Ticker("renewal", self._renew)
+        self._removals: dict[weakref.ref[Rocks], Callable[[], object]] = {}
         self._remove: weakref.finalize[..., Disk] | None = None
         self._close_at_exit = partial(_close, weakref.ref(self))
         self._rocks: Rocks | None = None
@@ -134,13 +142,21 @@ class Disk:
         self._rocks = Rocks(self._files, self.memory_bytes // 2, has_symlinks, self.damaged_files)
         self._rocks.patience_s = partial(_patience_s, weakref.proxy(self))
         self._remove.detach()
-        self._remove = weakref.finalize(self, _remove, self._files, self._process, self._rocks)
+        self._remove_when_unused(self._rocks)
         self.ranges.capacity = self.memory_bytes // 8
         self.is_open = True
         atexit.register(self._close_at_exit)  # no thread may be inside RocksDB when the interpreter ends
         for ticker in self._tickers:
             ticker.start()
+        if not is_reader:
+            self.scrubbing.start(FIRST_PASS_S)
+            self._renewing.start()
         return self._rocks
+
+    def _remove_when_unused(self, rocks: Rocks) -> None:
+        """The removal gets a second handle, so that the weak reference follows the cursors and the running calls."""
+        forks.register(handle := copy(rocks))
+        self._removals[weakref.ref(rocks)] = weakref.finalize(self, _remove, rocks.folder, self._process, handle)
 
     def _require_rocksdb(self) -> None:
         if not HAS_ROCKSDB:
@@ -191,6 +207,7 @@ class Disk:
             else:
                 self.require_room()
             usage.unchecked_bytes = 0
+        usage.size += not usage.size  # a renewal that begins during the first write must copy the space
         size, deletions = self.rocks.write(usage.start, pairs)
         usage.keys += len(pairs) - deletions
         usage.deletions += deletions
@@ -295,7 +312,6 @@ class Disk:
             for usage in ranges:
                 if usage.is_worth_compacting(files) or (usage.is_dropped and self.shortage):
                     self._compact(usage)
-            self.rocks.report_background_damage()
         return False
 
     def _compact(self, usage: Usage) -> None:
@@ -308,6 +324,45 @@ class Disk:
             usage.deletions -= deletions
         elif usage.is_dropped:
             self._dropped.append(usage)
+
+    # Damage
+
+    def _scrub(self) -> float | None:
+        return self.scrub.step(self._rocks) if self.failure is None else None
+
+    def _renew(self) -> bool:
+        for unused in [rocks for rocks in self._removals if rocks() is None]:
+            self._removals.pop(unused)()
+        return self._renewal.step(self)
+
+    def filled_ranges(self) -> list[tuple[bytes, bytes]]:
+        """Return the start and stop of each key space that may have keys."""
+        with self._lock:
+            return sorted((one.start, one.stop) for one in self._usage.values() if one.size)
+
+    def written_bytes(self) -> int:
+        """Return an upper bound of the size of all key spaces."""
+        with self._lock:
+            return sum(one.size for one in self._usage.values())
+
+    def open_successor(self) -> Rocks:
+        """Return an empty database for `switch_to`. It is removed once nothing refers to it."""
+        try:
+            folder = Path(tempfile.mkdtemp(prefix="", dir=self._files.parent))
+        except OSError as problem:
+            raise disk_error(problem) from None
+        self._remove_when_unused(rocks := Rocks(folder, self.memory_bytes // 2))
+        rocks.patience_s = lambda: 0.0
+        return rocks
+
+    def switch_to(self, successor: Rocks) -> None:
+        """Use a complete copy from now on. Frozen key spaces keep reading the former files."""
+        with self._lock:
+            former = self.rocks
+            successor.damaged, successor.patience_s = former.damaged, former.patience_s
+            self._rocks = self.rocks = successor
+            self._files, replaced, former.damaged = successor.folder, former.damaged_paths(), None
+        self.damaged_files.replace_by_checkpoint(replaced)
 
     # Copies
 
@@ -380,8 +435,12 @@ class Disk:
                 cursor.close()
         if rocks is not None:
             rocks.stop()  # also ends a compaction of the ticker
-        for ticker in self._tickers:
-            ticker.stop()
+        for task in (*self._tickers, self.scrubbing, self._renewing):
+            task.stop()
+        self.scrub.close()
+        self._renewal.close()
+        for remove in self._removals.values():
+            remove()
         if self._remove is not None:
             self._remove()
 

@@ -53,20 +53,24 @@ def readable(rocks: Rocks, start: bytes, stop: bytes, without: tuple[str, ...] =
     ) as cursor:
         for found in around_gaps(cursor, start, stop):
             if not isinstance(found, Gap):
-                yield from _confirmed(rocks, found[0], without) if without else [found]
+                yield from _confirmed(rocks, found, without) if without else [found]
             elif file := next((one for one in rocks.files() if one.name == table_file_in(found.cause)), None):
                 lost = Gap(max(found.start, file.first_key), min(found.stop, file.last_key + b"\0"), found.cause)
                 if lost.start < lost.stop:
                     yield lost
-                rocks.flush()  # a view has only files
+                if rocks.is_running:
+                    rocks.flush()  # a view has only files
                 yield from readable(rocks, found.start, found.stop, (*without, file.name))
             else:
                 yield found
 
 
-def _confirmed(rocks: Rocks, candidates: list[bytes], damaged: tuple[str, ...]) -> Iterator[Batch | Gap]:
-    pairs = {}
-    for key in candidates:
+def _confirmed(rocks: Rocks, candidates: Batch, damaged: tuple[str, ...]) -> Iterator[Batch | Gap]:
+    pairs, files = {}, [file for file in rocks.files() if file.name in damaged]
+    for key, candidate in zip(*candidates, strict=True):
+        if len(files) == len(damaged) and not any(file.first_key <= key <= file.last_key for file in files):
+            pairs[key] = candidate  # Among very few files, RocksDB would not test their bounds.
+            continue
         try:
             if (value := rocks.get(key)) is not None:
                 pairs[key] = value

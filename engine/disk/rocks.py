@@ -8,6 +8,7 @@
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
+from operator import methodcaller
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import monotonic, sleep
@@ -18,7 +19,7 @@ from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.disk.damage import DamagedFiles, table_file_in
 from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.disk.manifest import write_manifest
-from exdbsql.engine.disk.saved_files import link_file
+from exdbsql.engine.disk.saved_files import link_file, restore_files
 from exdbsql.engine.disk.write_buffers import WriteBuffers
 from exdbsql.schema.base.locks import new_lock, new_reentrant_lock
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
@@ -173,11 +174,19 @@ class Rocks:
     """An open RocksDB database without a log of its own. Thread-safe."""
 
     is_running = False
+    after_write: "Callable[[Callable[[Rocks], object]], None] | None" = None
+    """Receives a function that repeats the write on another database."""
     patience_s: Callable[[], float] = staticmethod(lambda: LONGEST_DELAY_S)
     """Tells how long a write may wait after a failed flush or compaction."""
 
     def __init__(
-        self, folder: Path, memory_bytes: int, keeps_files_open: bool = False, damaged: DamagedFiles | None = None
+        self,
+        folder: Path,
+        memory_bytes: int,
+        keeps_files_open: bool = False,
+        damaged: DamagedFiles | None = None,
+        *,
+        is_read_only: bool = False,
     ) -> None:
         forks.register(self)
         self.folder, self.damaged = folder, damaged
@@ -185,8 +194,10 @@ class Rocks:
         options = _options(memory_bytes, _call(_base_options, folder))
         if keeps_files_open:
             options.set_max_open_files(-1)
-        self._database: Any = _call(rocksdict.Rdict, str(folder), options)
-        self.is_running = True
+        self._database: Any = (
+            _read_only(folder, memory_bytes) if is_read_only else _call(rocksdict.Rdict, str(folder), options)
+        )
+        self.is_running = not is_read_only
         self.buffers = WriteBuffers(self._database, folder, buffer_bytes(memory_bytes))
         self._untested_bytes = 0
         self._saving = new_reentrant_lock()
@@ -212,12 +223,7 @@ class Rocks:
         with _call(TemporaryDirectory, "", "view-", self.folder, True) as folder:
             files = _call(self._link_files, Path(folder), start, stop, includes)
             _call(write_manifest, Path(folder), [file[:4] for file in reversed(files)])
-            options = _options(_VIEW_BYTES)
-            options.set_paranoid_checks(False)
-            options.set_max_file_opening_threads(1)
-            database = _call(rocksdict.Rdict, folder, options, None, rocksdict.AccessType.read_only())
-            with closing(Cursor(database, start, stop, self.error)) as cursor:
-                del database
+            with closing(Cursor(_read_only(Path(folder)), start, stop, self.error)) as cursor:
                 yield cursor
 
     def _link_files(self, folder: Path, start: bytes, stop: bytes, includes: Callable[[str], bool]) -> list[TableFile]:
@@ -226,7 +232,7 @@ class Rocks:
             for file in files:
                 source, target = self.folder / file.name, folder / file.name
                 with suppress(FileNotFoundError):  # if it is still current, the cursor reports it
-                    if not (target.exists() or link_file(source, target, False)):
+                    if not (target.exists() or link_file(source, target, source.is_symlink())):
                         shutil.copyfile(source, target)
             if {file.name for file in files} <= {file.name for file in self.files()}:
                 return files
@@ -240,14 +246,22 @@ class Rocks:
             damaged.report(self.folder / table_file_in(error.message), error.message)
         return error
 
+    def damaged_paths(self) -> list[Path]:
+        """Return its files that are known to be damaged. The folder stands for a file that no error has named."""
+        paths = [] if self.damaged is None else self.damaged.paths
+        return [path for path in paths if self.folder in (path, path.parent)]
+
     def report_background_damage(self) -> None:
-        """Report the damage that a compaction has met. RocksDB states it only in its own log."""
+        """Report the damage that a compaction has met, and end compaction. RocksDB states the cause only in its own log."""
         if (errors := self.figure("background-errors")) != self._background_errors:
             for line in _call((self.folder / "LOG").read_text, "utf-8", "replace").splitlines():
                 if cause := line.partition("background compaction error: ")[2]:
                     self.error(Exception(cause.partition(", Accumulated")[0]))
                 if line.endswith(f"error counts: {errors}"):  # the counter rises before the line is written
                     self._background_errors = errors
+            if self.damaged_paths():  # This also lifts the limits on files that await a compaction.
+                _call(self._database.set_options, {"disable_auto_compactions": "true"})
+                self._background_errors = errors
 
     def write(self, prefix: bytes, pairs: list[tuple[bytes, bytes | None]]) -> tuple[int, int]:
         """Store or delete keys under a prefix. Return the bytes written and the number of deletions."""
@@ -262,6 +276,8 @@ class Rocks:
                     put(prefix + key, value)
             size = batch.size_in_bytes()
             if self._accepts(batch):
+                if (after_write := self.after_write) is not None:
+                    after_write(methodcaller("write", prefix, pairs))
                 self._untested_bytes += size
                 if self._untested_bytes * _TESTS_PER_BUFFER > self.buffers.size:
                     self._limit_buffers()
@@ -285,6 +301,8 @@ class Rocks:
             batch = rocksdict.WriteBatch(True)
             batch.delete_range(start, stop)
             if self._accepts(batch):
+                if (after_write := self.after_write) is not None:
+                    after_write(methodcaller("delete_range", start, stop))
                 return
 
     def _accepts(self, batch: "rocksdict.WriteBatch") -> bool:
@@ -335,6 +353,28 @@ class Rocks:
         self.buffers.stop()
         self._database.cancel_all_background(True)
         self.is_running = False
+
+
+@contextmanager
+def file_cursor(path: Path, size: int, scratch: Path) -> Iterator[Cursor]:
+    """Yield a cursor for one table file, with a cache of its own. A temporary folder is made in `scratch`."""
+    with TemporaryDirectory("", "view-", scratch, True) as folder:
+        restore_files(path.parent, [(path.name, size, 0)], Path(folder), True)
+        write_manifest(Path(folder), [(path.name, size, b"", BEYOND_KEYS)])
+
+        def error(problem: Exception, key: bytes) -> Exception:
+            return disk_error(Exception(str(problem).replace(folder, str(path.parent))))
+
+        with closing(Cursor(_read_only(Path(folder)), b"\0", BEYOND_KEYS, error)) as cursor:
+            yield cursor
+
+
+def _read_only(folder: Path, memory_bytes: int = _VIEW_BYTES) -> Any:
+    """Open a database whose damaged and missing files fail only when they are read."""
+    options = _options(memory_bytes)
+    options.set_paranoid_checks(False)
+    options.set_max_file_opening_threads(1)
+    return _call(rocksdict.Rdict, str(folder), options, None, rocksdict.AccessType.read_only())
 
 
 def _values(file: dict[str, int]) -> int | None:

@@ -42,14 +42,19 @@ def restore_files(saved: Path, files: Files, target: Path, is_reader: bool) -> N
     """Check a saved copy, and give its files to a working folder. RocksDB never changes a table file, so both share it."""
     for name, size, checksum in files:
         file = saved / name
-        if not file.exists():
-            raise damaged(f"{file} is missing")
-        if (found := file.stat().st_size) != size:
-            raise damaged(f"{file} has {found} bytes instead of {size}")
-        if _checksum(file) != checksum:
-            raise damaged(f"{file} has a wrong checksum")
+        check_file(file, size, checksum)
         if file.suffix != TABLE_FILE or not link_file(file, target / file.name, is_reader):
             shutil.copyfile(file, target / file.name)
+
+
+def check_file(file: Path, size: int, checksum: int = 0) -> None:
+    """Raise DiskError unless a file matches its entry in the inventory."""
+    if not file.exists():
+        raise damaged(f"{file} is missing")
+    if (found := file.stat().st_size) != size:
+        raise damaged(f"{file} has {found} bytes instead of {size}")
+    if _checksum(file) != checksum:
+        raise damaged(f"{file} has a wrong checksum")
 
 
 def link_file(source: Path, target: Path, is_reader: bool) -> bool:

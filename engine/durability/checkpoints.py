@@ -9,18 +9,21 @@ thread therefore also writes checkpoints while the disk is open, and after a sho
 """
 
 import logging
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
 from functools import partial
 from threading import get_ident
 from typing import Final
+from weakref import WeakMethod
 
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.reserve import RECOVERY
+from exdbsql.engine.disk.scrub import FIRST_PASS_S, Check
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.engine.durability.disk_schedule import DiskSchedule
 from exdbsql.engine.durability.replay_cost import ReplayCost
 from exdbsql.engine.durability.space_schedule import SpaceSchedule
+from exdbsql.engine.durability.stored_checks import stored_checks
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog
 from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.placement.sizes import bytes_in_memory
@@ -112,7 +115,8 @@ class Checkpoints:
         grown = self._log.size - self._put_off
         is_large = grown > SMALL_LOG and grown > self._log.checkpoint_size
         is_slow = self._cost_s > self._due_at_s or (self._schedule.is_due() and self._saves_disk())
-        return (is_large or is_slow or self._space.is_due()) and not (self.is_under_way or self._is_logging_parts())
+        is_needed = self._space.is_due() or self._schedule.replaces_damage()
+        return (is_large or is_slow or is_needed) and not (self.is_under_way or self._is_logging_parts())
 
     def _is_logging_parts(self) -> bool:
         return (redo := self._database.redo) is not None and redo.is_logging_parts
@@ -121,10 +125,17 @@ class Checkpoints:
         """Write checkpoints in the background whenever the disk is open. Recovery must have ended."""
         disk = self._database.disk
         disk.add_ticker(self._ticker)
+        disk.damaged_files.on_checkpoint_due, disk.scrub.stored = self._ticker.start, WeakMethod(self._stored_checks)
+        disk.scrubbing.start(FIRST_PASS_S)
         disk.reserve.on_shortage = self._ticker.start
         disk.reserve.take_back(RECOVERY)
         if self._log.format_version == NODE_FORMAT:  # an idle node must also notice that its disk is full
             self._ticker.start()
+
+    def _stored_checks(self) -> Iterable[Check]:
+        with self._writing, suppress(OSError):
+            return stored_checks(self._database.disk, self._log)
+        return ()
 
     def _tick(self) -> bool:
         if self._database.disk.failure is not None:
@@ -140,8 +151,10 @@ class Checkpoints:
         return self.is_under_way
 
     def is_due_at_close(self) -> bool:
-        """Whether the next start would repeat much work on disk."""
+        """Whether the next start would repeat much work on disk, or read a damaged file."""
         disk = self._database.disk
+        if self._schedule.replaces_damage() and disk.failure is None:
+            return True
         if not disk.is_open or disk.failure is not None or not self._saves_disk():
             return False
         if disk.shortage:  # a replay would need room for new table files

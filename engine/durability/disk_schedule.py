@@ -5,6 +5,7 @@ files of deleted data. Against that stands the cost of a checkpoint, which write
 """
 
 from collections.abc import Callable
+from pathlib import Path
 from time import monotonic
 from typing import Final
 
@@ -31,6 +32,7 @@ class DiskSchedule:
         self._limit_s = BUSY_WORK_S
         self._idle_ticks = 0
         self._is_wanted = False
+        self._replaced: frozenset[Path] = frozenset()
 
     def is_due(self) -> bool:
         """Whether a checkpoint should begin. Each commit may ask."""
@@ -38,6 +40,10 @@ class DiskSchedule:
         if work_s > self._limit_s and not self._is_wanted:
             self._is_wanted, self._limit_s = work_s > self._load_s(), work_s + BUSY_WORK_S
         return self._is_wanted and monotonic() >= self._retry_at
+
+    def replaces_damage(self) -> bool:
+        """Whether a checkpoint should begin because a recovery would read a damaged file."""
+        return bool(self._disk.damaged_files.awaiting_checkpoint) and monotonic() >= self._retry_at
 
     def tick(self) -> None:
         """Make the slower tests, while no checkpoint is in progress."""
@@ -57,11 +63,12 @@ class DiskSchedule:
 
     def begin(self) -> None:
         """Note that a checkpoint is about to capture the state."""
-        self._begun_s = self._disk.work_s
+        self._begun_s, self._replaced = self._disk.work_s, self._disk.damaged_files.awaiting_checkpoint
 
     def finish(self) -> None:
         """Note that it has become valid."""
         self._saved_s, self._limit_s, self._is_wanted = self._begun_s, BUSY_WORK_S, False
+        self._disk.damaged_files.forget(self._replaced)
 
     def give_up(self) -> None:
         """Note that it has failed."""

@@ -231,6 +231,17 @@ class WriteAheadLog:
             self._on_lost_end(path, f"the readable log ends at byte {end}, but it was synced up to {reached}")
         return newest
 
+    def stored_files(self) -> list[tuple[Path, int, int]]:
+        """The path, format and size of the checkpoint and the segments. No checkpoint may begin or finish meanwhile."""
+        found = self.format_version if self.table_files is None else _WITH_TABLE_FILES[self.format_version]
+        checkpoint = self._path(max(self._numbers(_CHECKPOINT), default=self._number), _CHECKPOINT)
+        earlier = [self._path(number, _SEGMENT) for number in self._numbers(_SEGMENT) if number < self._number]
+        return [
+            (checkpoint, found, self.checkpoint_size),
+            *((path, self.format_version, path.stat().st_size) for path in earlier),
+            (self._path(self._number, _SEGMENT), self.format_version, self._length),
+        ]
+
     def incomplete_checkpoint(self) -> OperationalError:
         """The error for a checkpoint that has lost whole records at its end."""
         return self._damaged(self._path(self._number_read, _CHECKPOINT), "the checkpoint is incomplete")
@@ -238,7 +249,7 @@ class WriteAheadLog:
     def _damaged(self, path: Path, what: str) -> OperationalError:
         # A copy of a member's folder lacks what the node has promised the others since.
         way = (
-            "Restore the folder from a copy."
+            'Restore the folder from a copy, or save the readable rows with "exdbsql salvage".'
             if self.format_version == FORMAT
             else "Start the node with an empty folder, not with an older copy: it receives the rows from the other nodes."
         )

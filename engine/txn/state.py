@@ -7,7 +7,9 @@ position it saw. A standalone database never advances the position.
 
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import Final
+from weakref import ref
 
 from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.disk.disk import Disk
@@ -16,6 +18,7 @@ from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
 from exdbsql.engine.mvcc.disk.bulk_commit import apply_spilled
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.disk.subjects import subject_of
 from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
 from exdbsql.engine.mvcc.overlay import Overlay
@@ -151,6 +154,7 @@ class EngineState:
         self.placement = Placement(self, settings)
         self.disk = Disk(memory_bytes=self.placement.settings.cache_bytes(memory_limit))
         self.disk.is_committing = self.commit_lock.locked
+        self.disk.damaged_files.subject_of = partial(subject_of, ref(self))
         self.row_ids = RowIds()
         self.certification = CertificationHistory()
         self.in_cluster = self.sends_keys = False

@@ -95,7 +95,8 @@ class Database:
         self.system_keeper = SystemKeeper(engine, replication)
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(_end_sessions, self._sessions)
-        engine.on_discarded = Reclaimer(engine, self._release_stale_plans).note
+        reclaimer = Reclaimer(engine, self._release_stale_plans)
+        engine.on_discarded, engine.disk.damaged_files.free_discarded = reclaimer.note, reclaimer.collect
         if replication is not None:
             replication.forget_plans = self.statements.forget_plans
         engine.before_ddl = self._prefer_newest_ddl

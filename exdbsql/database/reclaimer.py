@@ -82,7 +82,7 @@ class Reclaimer:
             if not pauses and floor is None:
                 return
             if pauses and monotonic() >= max(since + pauses[0], self._collect_at):
-                self._collect()
+                self.collect()
                 pauses, since = pauses[1:], monotonic()
             else:
                 sleep(_POLL_S if pauses else _SNAPSHOT_POLL_S)
@@ -94,7 +94,10 @@ class Reclaimer:
             if (disposal := reference()) is not None:
                 waiting[disposal] = size
 
-    def _collect(self) -> None:
+    def collect(self) -> None:
+        """Make one attempt, unless the last one is too recent."""
+        if monotonic() < self._collect_at:
+            return
         self._release_plans()
         started = thread_time()
         if gc.isenabled():

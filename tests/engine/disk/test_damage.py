@@ -5,8 +5,10 @@ from random import Random
 
 import pytest
 
+from exdbsql.engine.disk import renewal
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.disk.scrub import REST_S
 
 PER_BLOCK = 40
 """A block has fewer of the values below."""
@@ -15,6 +17,8 @@ PER_BLOCK = 40
 @pytest.fixture
 def disk(tmp_path):
     with closing(Disk(tmp_path / "work")) as disk:
+        disk._renewing.stop()  # The tests take the steps.
+        disk.scrubbing.stop()
         yield disk
 
 
@@ -77,5 +81,81 @@ def test_a_compaction_reports_damage(disk):
     pairs = fill(space := disk.new_space(), range(100)) | fill(space, range(50))
     path = damage(disk, pairs[bytes(4)])
     disk.rocks.compact(b"\0", b"\xff")
-    disk.free_space()
+    disk._renew()
     assert str(path) in disk.damage
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_renewal_keeps_concurrent_writes_and_frozen_states(disk, monkeypatch, seed):
+    monkeypatch.setattr(renewal, "_STEP_S", 0)
+    random, kept, lost = Random(seed), disk.new_space(), disk.new_space()
+    pairs = fill(kept, range(3000))
+    path = damage(disk, fill(lost, range(500))[(250).to_bytes(4)])
+    frozen, before = kept.pinned(), dict(pairs)
+    assert readable(lost)[1]
+    while disk._renew():
+        pass
+    assert disk.damage
+    del lost
+    disk.delete_released()
+    while disk._renew():
+        writes = {random.randrange(3100).to_bytes(4): random.choice([None, random.randbytes(9)]) for _ in range(200)}
+        kept.write(writes.items())
+        pairs |= writes
+    assert not disk.damage
+    assert pairs != before
+    assert readable(kept) == ({key: value for key, value in pairs.items() if value}, [])
+    disk._renew()
+    assert path.exists()
+    assert readable(frozen) == (before, [])
+    del frozen
+    disk._renew()
+    assert not path.exists()
+
+
+def test_writes_continue_without_compaction(disk):
+    lost, kept = disk.new_space(), disk.new_space()
+    damage(disk, (fill(lost, range(100)) | fill(lost, range(50)))[bytes(4)])
+    disk.rocks.compact(b"\0", b"\xff")
+    disk._renew()
+    for number in range(45):  # RocksDB stops writes at 36 files in level 0
+        fill(kept, [number])
+    assert len(kept.read()[0]) == 45
+    with pytest.raises(DiskError):
+        lost.get(bytes(4))
+
+
+@pytest.mark.parametrize("earlier_passes", [0, 1])
+def test_the_scrub_bypasses_the_cache(disk, earlier_passes):
+    def scrub():
+        while disk._scrub() < REST_S:
+            pass
+
+    pairs = fill(space := disk.new_space(), range(100))
+    assert readable(space) == (pairs, [])
+    for _ in range(earlier_passes):
+        scrub()
+    assert not disk.damage
+    path = damage(disk, pairs[bytes(4)])
+    scrub()
+    assert str(path) in disk.damage
+
+
+@pytest.mark.parametrize("place", [10, -20, -600], ids=["first block", "footer", "properties"])
+def test_keys_outside_a_damaged_file_survive_it(disk, tmp_path, place):
+    spaces = disk.new_space(), disk.new_space()
+    pairs, _ = (fill(space, range(100)) for space in spaces)
+    inventory = disk.save(saved := tmp_path / "saved")
+    data = bytearray((path := max(saved.glob("*.sst"))).read_bytes())
+    data[place] ^= 1
+    path.write_bytes(data)
+    with closing(Disk(tmp_path / "other")) as other:
+        other._renewing.stop()
+        other.restore(saved, inventory)
+        kept = other.space(spaces[0].number)
+        assert readable(kept) == (pairs, [])
+        other.drop_unclaimed()
+        while other._renew():
+            pass
+        assert dict(zip(*kept.read(), strict=True)) == pairs
+        assert not other.damage

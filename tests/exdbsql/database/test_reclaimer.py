@@ -204,8 +204,8 @@ def test_a_streamed_result_reads_a_dropped_table_to_its_end(database, client, ma
 
 def test_a_table_is_freed_when_its_last_reader_ends(database, made, monkeypatch):
     monkeypatch.setattr(reclaimer, "_PAUSES_S", (0.0,))
-    collected, collect = [], reclaimer.Reclaimer._collect
-    monkeypatch.setattr(reclaimer.Reclaimer, "_collect", lambda self: collected.append(collect(self)))
+    collected, collect = [], reclaimer.Reclaimer.collect
+    monkeypatch.setattr(reclaimer.Reclaimer, "collect", lambda self: collected.append(collect(self)))
     con = database.connect()
     con.autocommit = True
     load(con)

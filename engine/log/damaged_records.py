@@ -1,0 +1,92 @@
+"""Finds damaged records in checkpoints and log segments, and reads the records behind them."""
+
+import zlib
+from collections.abc import Generator, Iterator
+from mmap import ACCESS_READ, mmap
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from exdbsql.engine.log import wal
+from exdbsql.engine.log.wal import _AHEAD, _FRAME, _HEADER, _MARK, _is_whole, _length_of
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.sqlstate import DATA_CORRUPTED
+
+_CANDIDATES: Final = 1 << 22
+"""A correction considers at most so many changes. One in 1,024 larger damages then resembles one of them."""
+_CRC_OF: Final = [zlib.crc32(bytes([byte])) ^ zlib.crc32(b"\0") for byte in range(256)]
+_BYTE_BY_TOP: Final = {crc >> 24: byte for byte, crc in enumerate(_CRC_OF)}
+
+
+class Stretch(NamedTuple):
+    """Bytes of a file with their record, which is None if it is lost."""
+
+    start: int
+    end: int
+    record: bytes | None
+    is_corrected: bool = False
+
+
+def verify_file(path: Path, format_version: int, size: int, step_bytes: int) -> Generator[int, None, None]:
+    """Check the first `size` bytes of a file in steps, each of which yields its bytes. Damage raises XX001."""
+    done = end = 0
+    for record, end in wal._records(path, format_version):
+        if record is None or end >= size:
+            break
+        if end - done >= step_bytes:
+            yield end - done
+            done = end
+    if max(end, _HEADER.size) < size:
+        raise OperationalError(f"{path} is damaged at byte {end}", sqlstate=DATA_CORRUPTED)
+
+
+def stretches(path: Path) -> Iterator[Stretch]:
+    """Yield all that follows the header of a file."""
+    if path.stat().st_size <= (start := _HEADER.size):
+        return
+    with path.open("rb") as file, mmap(file.fileno(), 0, access=ACCESS_READ) as data:
+        while start < len(data):
+            if (record := _record_at(data, start)) is not None:
+                found = Stretch(start, start + _AHEAD + len(record), record)
+            else:
+                end = _end_of_damage(data, start)
+                record = _corrected(bytearray(data[start:end])) if _AHEAD < end - start <= _CANDIDATES // 8 else None
+                found = Stretch(start, end, record, record is not None)
+            yield found
+            start = found.end
+
+
+def _record_at(data: mmap, start: int) -> bytes | None:
+    frame, behind = data[start : start + _AHEAD], start + _AHEAD
+    if 0 <= (length := _length_of(frame)) <= len(data) - behind and _is_whole(frame, data[behind : behind + length]):
+        return data[behind : behind + length]
+    return None
+
+
+def _end_of_damage(data: mmap, start: int) -> int:
+    """The stated length counts if it is plausible, because a value in the record may look like another record."""
+    end = start + _AHEAD + _length_of(_MARK + data[start + len(_MARK) : start + _AHEAD])
+    if end == len(data) or data[end : end + len(_MARK)] == _MARK:
+        return end
+    while (start := data.find(_MARK, start + 1)) >= 0:
+        if _record_at(data, start) is not None:
+            return start
+    return len(data)
+
+
+def _corrected(framed: bytearray) -> bytes | None:
+    """Undo one changed bit, or one changed byte of a short record.
+
+    The CRC is linear, so its difference is the CRC of the change alone. Running it backwards finds the place.
+    """
+    data = framed[: _FRAME.size] + framed[_AHEAD:]
+    difference = zlib.crc32(data) ^ int.from_bytes(framed[_FRAME.size : _AHEAD])
+    if difference.to_bytes(4).count(0) < 3:  # otherwise the checksum itself has changed
+        for at in reversed(range(len(data))):
+            byte = _BYTE_BY_TOP[difference >> 24]
+            difference = (difference ^ _CRC_OF[byte]) << 8 | byte
+            if difference < 256 and (difference.bit_count() == 1 or len(data) * 255 <= _CANDIDATES):
+                data[at] ^= difference
+                break
+        else:
+            return None
+    return bytes(data[_FRAME.size :]) if _FRAME.unpack_from(data)[:2] == (_MARK, len(data) - _FRAME.size) else None

@@ -1,0 +1,27 @@
+"""Finds the table or index to which a key of the disk belongs, for messages about damage."""
+
+from collections.abc import Callable
+from typing import Protocol
+
+from exdbsql.engine.disk.key_space import PREFIX_BYTES
+from exdbsql.engine.mvcc.disk.dots import DiskDots
+from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.table import TableStore
+
+
+class _Database(Protocol):
+    tables_by_id: dict[int, TableStore]
+
+
+def subject_of(reference: Callable[[], _Database | None], key: bytes) -> str:
+    """Describe the owner of a key in a weakly referenced database, or return "". Any thread may call this."""
+    number, database = int.from_bytes(key[:PREFIX_BYTES]), reference()
+    for store in () if database is None else database.tables_by_id.copy().values():
+        if isinstance(store, DiskStore):
+            contents, dots = store._contents, store.distributed
+            if contents.rows.number == number or (isinstance(dots, DiskDots) and dots._space.space.number == number):
+                return f'table "{store.name}"'
+            for index in store.secondary_indexes():
+                if (space := contents.spaces.get(index)) is not None and space.number == number:
+                    return f'index "{index.name}" of table "{store.name}"'
+    return ""
