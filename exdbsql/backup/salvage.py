@@ -1,7 +1,9 @@
-"""Saves the data of a database whose log has a record that cannot be applied.
+"""Saves the data of a database whose files are damaged, or whose log has a record that cannot be applied.
 
 A failed record may leave a part of its changes behind. One trial recovery therefore finds the record, and a second one
 stops before it. Neither changes the directory.
+
+A standalone database is read around its damage. After a loss, records are expected to fail, and the replay skips them.
 """
 
 from collections.abc import Iterator
@@ -12,12 +14,14 @@ from typing import NamedTuple
 
 from exdbsql.backup.files import as_path, file_errors
 from exdbsql.backup.information import BackupInfo, PathName, Progress
+from exdbsql.backup.mending import MendedEngine
+from exdbsql.backup.readable_files import ReadableFiles
 from exdbsql.backup.source import BackupSource
 from exdbsql.backup.trial_recovery import SMALL, node_id_of, replay_node
 from exdbsql.backup.writer import write_backup
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.durability.image import load
 from exdbsql.engine.durability.replay import Replay
-from exdbsql.engine.durability.storage import load_checkpoint
 from exdbsql.engine.durability.table_files import close_disk
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.log.wal import NODE_FORMAT, LogReader
@@ -28,11 +32,15 @@ from exdbsql.schema.sqlstate import DISK_FULL, IO_ERROR, UNDEFINED_FILE
 
 
 class Salvaged(NamedTuple):
-    """The backup, the reason why the replay ended early or None, and the number of log records that it lacks."""
+    """The backup, the reason why the replay ended early or None, and the number of log records that it lacks.
+
+    `losses` has one sentence for each damage and each of its effects.
+    """
 
     backup: BackupInfo
     failure: str | None
     omitted: int
+    losses: list[str]
 
 
 class _Stopped(BaseException):
@@ -57,7 +65,8 @@ def salvage(path: PathName, file: PathName, progress: Progress | None = None) ->
     """Write a backup of a data directory or a node's state directory, up to the first record that fails.
 
     Raises:
-        OperationalError: there is no database (58P01), or a file is damaged (XX001) or unreadable (58030).
+        OperationalError: there is no database (58P01), the definitions or a node's files are damaged (XX001), or a
+            file is unreadable (58030).
     """
     with file_errors(path := as_path(path)):
         folder, cursor, failure = _data_directory(path), _Cursor(), None
@@ -66,7 +75,10 @@ def salvage(path: PathName, file: PathName, progress: Progress | None = None) ->
                 if error is None:
                     engine.name = path.resolve().name
                     omitted = 0 if failure is None or cursor.done is None else cursor.total - cursor.done
-                    return Salvaged(back_up(engine, schema, file, progress), failure, omitted)
+                    losses = []
+                    if isinstance(engine, MendedEngine) and (losses := engine.losses):
+                        engine.mend()
+                    return Salvaged(back_up(engine, schema, file, progress), failure, omitted, losses)
             # A full or failing disk says nothing about the record.
             if failure is not None or cursor.done is None or error.sqlstate in (DISK_FULL, IO_ERROR):
                 raise error
@@ -91,21 +103,31 @@ def _data_directory(path: Path) -> Path:
     return found[0]
 
 
+def _replay(engine: MendedEngine, files: ReadableFiles, checkpoint: Path, cursor: _Cursor) -> None:
+    damage: list[str] = []
+    total = sum(1 for _ in ReadableFiles(checkpoint, damage).log())
+    if damage or engine.losses:
+        engine.play_after_loss(files.log())
+    else:
+        Replay(engine).play_all(map(read, filter(None, files.log())), partial(cursor.before_record, total=total))
+
+
 @contextmanager
 def _opened(folder: Path, cursor: _Cursor) -> Iterator[tuple[Engine, str, OperationalError | None]]:
     """Recover a directory. Yield the engine, its start-up schema and the error that has ended the replay."""
     reader, storage, schema, error = LogReader(folder), None, "", None
     if reader.format_version == NODE_FORMAT:
         storage = NodeStorage(folder, node_id_of(reader), Dictionary(), reader=reader, settings=SMALL)
-    engine = Engine(Dictionary(), settings=SMALL) if storage is None else storage.engine
+    engine = MendedEngine() if storage is None else storage.engine
     try:
         try:
             with suppress(_Stopped):
-                if storage is None:
-                    schema = load_checkpoint(engine, reader, reader.checkpoint())
-                    total = sum(1 for _ in reader.records())
-                    Replay(engine).play_all(map(read, reader.records()), partial(cursor.before_record, total=total))
-                else:
+                if isinstance(engine, MendedEngine):
+                    files = ReadableFiles(reader.checkpoint_path, engine.losses)
+                    load(engine, files.image(engine))
+                    schema = files.schema
+                    _replay(engine, files, reader.checkpoint_path, cursor)
+                elif storage is not None:
                     schema = storage.schema
                     storage.replay_whole_log(cursor.before_record)
                     replay_node(storage, node_id_of(reader))

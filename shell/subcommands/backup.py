@@ -152,14 +152,16 @@ def verify(path: Path, digests: bool, no_replay: bool) -> None:
 @click.argument("folder", metavar="DIR", type=LocalPath(file_okay=False))
 @click.argument("file", type=LocalPath(dir_okay=False))
 def salvage(folder: Path, file: Path) -> None:
-    """Write a backup of a data directory that does not open to FILE.
+    """Write a backup of a data directory that is damaged or does not open to FILE.
 
-    The backup ends before the first log record that cannot be applied. DIR is not changed, and damaged files are
-    refused.
+    The backup ends before the first log record that cannot be applied. Of a standalone database with damaged files,
+    it has all readable rows, and the losses are listed. DIR is not changed.
     """
     from exdbsql.backup.salvage import salvage
 
-    info, failure, omitted = run_with_progress("salvage", lambda progress: salvage(folder, file, progress))
+    info, failure, omitted, losses = run_with_progress("salvage", lambda progress: salvage(folder, file, progress))
+    for loss in losses:
+        warn(loss)
     if failure is not None:
         warn(failure)
         warn(f"the backup lacks that log record and {omitted - 1:,} after it")

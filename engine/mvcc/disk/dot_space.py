@@ -35,6 +35,9 @@ Span = tuple[int, int]
 CounterRange = tuple[int, int, int]
 """An origin, the counter before the range, and its last counter."""
 
+DOT_KEYS: Final = b"\0", b"\1"
+"""The range of the pairs that lead from a dot to its key."""
+
 
 class DotSpace(Mapping[Key, Dot]):
     """Dots by key, and keys by dot. `counts` has the number of dots in each span that has any, by origin."""
@@ -53,7 +56,7 @@ class DotSpace(Mapping[Key, Dot]):
         return sum(sum(spans.values()) for spans in list(self.counts.values()))
 
     def __iter__(self) -> Iterator[Key]:
-        return (_key(data) for _, batch in self.space.pinned().batches(b"\0", b"\1") for data in batch)
+        return (_key(data) for _, batch in self.space.pinned().batches(*DOT_KEYS) for data in batch)
 
     def __getitem__(self, key: Key) -> Dot:
         (dot,) = self.get_many((key,))
@@ -149,6 +152,11 @@ class DotSpace(Mapping[Key, Dot]):
         """Return the highest key that is a hidden row id, or 0."""
         dots = self.space.read(encode_key(0), None, True, 1)[1]
         return int(_key(self.space.get_many(dots)[0])) if dots else 0
+
+
+def keyed_dots(dots: Sequence[bytes], keys: Sequence[bytes]) -> list[tuple[Any, ...]]:
+    """Decode pairs of `DOT_KEYS`. Each result has a key and the fields of its dot."""
+    return [(_key(key), *_dot(dot)) for dot, key in zip(dots, keys, strict=True)]
 
 
 def _dot(data: bytes) -> Dot:

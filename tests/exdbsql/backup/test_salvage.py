@@ -39,14 +39,14 @@ def test_the_backup_ends_before_the_failing_record(folder, tmp_path, monkeypatch
     with pytest.raises(exdbsql.OperationalError, match=r"(?s)log records 2 to 5 .* a defect.*exdbsql salvage"):
         exdbsql.connect(folder)
     before = files(folder)
-    _, failure, omitted = salvage(folder, tmp_path / "saved")
+    _, failure, omitted, _ = salvage(folder, tmp_path / "saved")
     assert (failure, omitted) == ("cannot apply log record 4 after the checkpoint: ZeroDivisionError: a defect", 2)
     assert restored(tmp_path / "saved") == [1, 2]
     assert files(folder) == before
 
 
 def test_a_sound_directory_is_saved_whole(folder, tmp_path):
-    assert salvage(folder, tmp_path / "saved")[1:] == (None, 0)
+    assert salvage(folder, tmp_path / "saved")[1:] == (None, 0, [])
     assert restored(tmp_path / "saved") == [1, 2, 3, *range(10, 31)]
 
 

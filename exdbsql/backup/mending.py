@@ -1,0 +1,142 @@
+"""Keeps a database consistent with its definitions although rows or commits are lost. Each change is listed."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from exdbsql.backup.trial_recovery import SMALL
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.durability.logged_parts import LoggedParts
+from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.log.redo import read
+from exdbsql.engine.log.unapplied import describe
+from exdbsql.engine.mvcc.batches import CACHED_ROWS
+from exdbsql.engine.mvcc.disk.copies import row_batches
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.storage import Writes
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.commits import Changes
+from exdbsql.engine.txn.constraints import key_text
+from exdbsql.engine.txn.foreign_key_checks import validate_rows
+from exdbsql.schema.base.copies import replace
+from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.domains import expanded
+from exdbsql.schema.model.partition_tree import subtree_of
+from exdbsql.schema.model.table import Column
+from exdbsql.schema.sqlstate import DATA_CORRUPTED
+
+
+class MendedEngine(Engine):
+    """The engine of a salvage.
+
+    Attributes:
+        losses: one sentence for each damage, loss and change.
+    """
+
+    def __init__(self) -> None:
+        super().__init__(Dictionary(), settings=SMALL)
+        self.losses: list[str] = []
+        self._lacks_commits = False
+
+    def play_after_loss(self, records: Iterable[bytes | None]) -> None:
+        """Apply each record that still fits. None stands for lost ones."""
+        replay, parts, skipped = Replay(self), LoggedParts(self.disk), Counter[str]()
+        for record in records:
+            self._lacks_commits |= record is None or bool(skipped)
+            try:
+                if record is not None and (joined := parts.join(read(record))):
+                    replay.play(joined)
+            except Exception as problem:
+                if self.failure or (isinstance(problem, OperationalError) and problem.sqlstate[:2] in ("53", "58")):
+                    raise
+                is_unknown = isinstance(problem, KeyError)
+                skipped["their table or an earlier part is missing" if is_unknown else describe(problem)] += 1
+                replay = Replay(self)
+        self.losses += [f"{count:,} later commits are left out: {cause}" for cause, count in skipped.items()]
+
+    def publish(self, changes: Changes, position: int, *arguments: Any, **options: Any) -> None:
+        """A lost commit may have altered a table, or freed a unique value that a later one takes."""
+        for store, writes in changes if self._lacks_commits else ():
+            _check_columns(store, filter(None, writes.values()))
+            if outdated := dict.fromkeys(key for key in _conflicting(store, writes) if key not in writes):
+                self.losses += [
+                    f'table "{store.name}": the outdated {key_text(store, key)} is left out, because it conflicts with a later row'
+                    for key in outdated
+                ]
+                super().publish([(store, outdated)], position, ())
+        super().publish(changes, position, *arguments, **options)
+
+    def mend(self) -> None:
+        """Prepare the backup. The engine serves nothing else afterwards."""
+        self._advance_sequences()
+        self._number_rows()
+        self._invalidate_foreign_keys()
+
+    def _advance_sequences(self) -> None:
+        for sequence in self.dictionary.sequences.values():
+            if sequence.owned_by is None or sequence.cycle or sequence.owned_by[0] not in self.tables:
+                continue
+            name, column = sequence.owned_by
+            values = (
+                row[table.column_index(column)]
+                for table in subtree_of(self.dictionary, self.dictionary.tables[name])
+                for row in self.tables[table.name].rows_at().values()
+            )
+            used = (one for one in values if type(one) is int and sequence.minimum <= one <= sequence.maximum)
+            last = (max if sequence.increment > 0 else min)(used, default=None)
+            upcoming = self.sequences.upcoming.get(sequence.id, sequence.start)
+            if last is not None and (last - upcoming) * sequence.increment >= 0:
+                self.sequences.set(sequence.id, last + sequence.increment)
+                self.losses.append(f'sequence "{sequence.name}" now continues after {last}')
+
+    def _number_rows(self) -> None:
+        """An exchange finds a DISTRIBUTED row by its dot."""
+        for store in self.tables.values():
+            if (dots := store.distributed) is not None:
+                for keys, rows in row_batches(store.rows_at(), CACHED_ROWS):
+                    with self.commit_lock:
+                        found = zip(keys, rows, dots.get_many(keys), strict=True)
+                        super().publish([(store, {key: row for key, row, dot in found if not dot})], self.head[1])
+
+    def _invalidate_foreign_keys(self) -> None:
+        tables = dict(self.dictionary.tables)
+        for store in self.tables.values():
+            for reference in self.links.outgoing.get(store, ()):
+                if reference.key.is_valid and reference.whole is None and validate_rows(reference, {}) is not None:
+                    name, table = reference.key.name, tables[store.name]
+                    keys = (replace(key, is_valid=False) if key.name == name else key for key in table.foreign_keys)
+                    tables[store.name] = replace(table, foreign_keys=tuple(keys))
+                    self.losses.append(
+                        f'table "{store.name}": foreign key "{name}" is now NOT VALID, because it refers to lost rows'
+                    )
+        self.dictionary = self.dictionary.changed(tables=tables)
+
+
+def _check_columns(store: TableStore, rows: Iterable[Row]) -> None:
+    columns = expanded(store.definition).columns
+    for row in rows:
+        if len(row) != len(columns) or not all(map(_fits, columns, row)):
+            raise OperationalError(
+                f'their rows do not fit the columns of table "{store.name}"', sqlstate=DATA_CORRUPTED
+            )
+
+
+def _fits(column: Column, value: object) -> bool:
+    if value is None:
+        return not column.not_null
+    try:
+        return column.type.is_json or column.type.is_array or type(column.type.coerce(value)) is type(value)
+    except Error:
+        return False
+
+
+def _conflicting(store: TableStore, writes: Writes) -> Iterator[Key]:
+    for index in store.checked_indexes:
+        for value in map(index.value_of, filter(None, writes.values())):
+            if index.holds(value) and not index.is_null(value):
+                if isinstance(index, ExclusionIndex):
+                    yield from (key for _, key in store.conflicting(index, value))
+                elif index.unique:
+                    yield from store.lookup(index, (value,))

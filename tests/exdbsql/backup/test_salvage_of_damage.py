@@ -1,0 +1,114 @@
+"""Salvage reads around damaged table files, checkpoints and logs."""
+
+from contextlib import closing, contextmanager
+
+import pytest
+
+import exdbsql
+from exdbsql.backup.salvage import salvage
+from exdbsql.engine.log.damaged_records import stretches
+from exdbsql.engine.log.wal import framed
+
+
+def run(folder, *statements):
+    with closing(exdbsql.connect(folder)) as con:
+        con.autocommit = True
+        for statement in statements:
+            con.session._database.storage.write_checkpoint() if statement == "CHECKPOINT" else con.execute(statement)
+
+
+def spoil(path, text=None):
+    data = bytearray(path.read_bytes())
+    at = data.index(text) if text else len(data) // 2
+    data[at : at + 6] = b"damage"
+    path.write_bytes(data)
+
+
+@contextmanager
+def salvaged(folder):
+    def files():
+        return {path: path.is_file() and path.read_bytes() for path in folder.rglob("*")}
+
+    before = files()
+    losses = salvage(folder, folder.with_name("saved")).losses
+    assert files() == before
+    exdbsql.restore(folder.with_name("saved"), folder.with_name("copy"))
+    with closing(exdbsql.connect(folder.with_name("copy"))) as con:
+        con.autocommit = True
+        yield (lambda text: con.execute(text).fetchall()), "\n".join(losses)
+
+
+@pytest.fixture
+def folder(tmp_path):
+    return tmp_path / "db"
+
+
+@pytest.mark.parametrize(("storage", "pattern"), [("disk", "*.sst"), ("memory", "*.checkpoint")])
+def test_lost_parents(folder, storage, pattern):
+    run(
+        folder,
+        f"CREATE TABLE p (id int PRIMARY KEY, v text) WITH (storage = {storage})",
+        "INSERT INTO p SELECT g, md5(g::text) FROM generate_series(1, 2500) g",
+        "CHECKPOINT",
+        "CREATE TABLE c WITH (storage = memory) AS SELECT id FROM p",
+        "ALTER TABLE c ADD CONSTRAINT to_p FOREIGN KEY (id) REFERENCES p",
+        "ALTER TABLE p ADD w int DEFAULT 3",
+    )
+    spoil(*folder.rglob(pattern))
+    with salvaged(folder) as (query, losses):
+        ((kept,),) = query("SELECT count(*) FROM p WHERE v = md5(id::text) AND w = 3")
+        ((low, high),) = query("SELECT min(id) - 1, max(id) + 1 FROM c WHERE id NOT IN (SELECT id FROM p)")
+        assert 1600 < kept < 2500
+        assert f": {2500 - kept} rows are lost" in losses
+        assert (f"between (id)=({low}) and (id)=({high})" if storage == "disk" else 'table "p" may') in losses
+        assert '"to_p" is now NOT VALID' in losses
+        with pytest.raises(exdbsql.IntegrityError):
+            query("ALTER TABLE c VALIDATE CONSTRAINT to_p")
+
+
+@pytest.mark.parametrize(("pattern", "text"), [("MANIFEST*", None), ("CURRENT", None), ("*.checkpoint", b"CURRENT")])
+def test_table_files_without_their_list(folder, pattern, text):
+    table = "CREATE TABLE t WITH (storage = disk) AS SELECT generate_series(1, 3) n"
+    run(folder, table, "CHECKPOINT", "DELETE FROM t WHERE n = 2", "UPDATE t SET n = 9 WHERE n = 3", "CHECKPOINT")
+    spoil(path := next(folder.rglob(pattern)), text)
+    with salvaged(folder) as (query, losses):
+        assert query("SELECT n FROM t ORDER BY n") == [(1,), (9,)]
+        assert str(path) in losses
+
+
+def test_commits_behind_lost_ones(folder):
+    run(
+        folder,
+        "CREATE TABLE t (id serial PRIMARY KEY, v text UNIQUE)",
+        "CREATE TABLE u (n int)",
+        "INSERT INTO t (v) VALUES ('a'), ('b')",
+        "UPDATE t SET v = 'lost value' WHERE v = 'a'",
+        "INSERT INTO t (v) VALUES ('a')",
+        "ALTER TABLE u ADD lost_column int",
+        "INSERT INTO u VALUES (1, 2)",
+        "INSERT INTO t VALUES (90, 'c')",
+    )
+    for text in b"lost value", b"lost_column":
+        spoil(*folder.glob("*.wal"), text)
+    with salvaged(folder) as (query, losses):
+        assert query("SELECT * FROM t ORDER BY id") == [(2, "b"), (3, "a"), (90, "c")]
+        assert query("INSERT INTO t DEFAULT VALUES RETURNING id") == [(91,)]
+        assert query("TABLE u") == []
+        assert "the outdated (id)=(1)" in losses
+        assert 'do not fit the columns of table "u"' in losses
+
+
+def test_lost_definitions(folder):
+    run(folder, "CREATE TABLE the_table ()", "CHECKPOINT")
+    spoil(*folder.glob("*.checkpoint"), b"the_table")
+    with pytest.raises(exdbsql.OperationalError, match="the definitions of the tables are unreadable"):
+        salvage(folder, folder.with_name("saved"))
+
+
+@pytest.mark.parametrize("change", [1, 128, 255])
+def test_any_single_byte_is_corrected(tmp_path, change):
+    records = [b"first", b"second one", b"third"]
+    data, path = bytes(12) + b"".join(map(framed, records)), tmp_path / "file"
+    for at in range(len(data)):
+        path.write_bytes(data[:at] + bytes([data[at] ^ change]) + data[at + 1 :])
+        assert [one.record for one in stretches(path)] == records
