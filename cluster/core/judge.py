@@ -53,6 +53,7 @@ class Judge:
         """The nodes that have not caught up since they connected."""
         self._slower: set[int] = set()
         self._probation_ends: dict[int, int] = {}
+        """In the host's time, because the core's clock nearly stands still on a slow disk."""
         self._unlocked_at: dict[int, int] = {}
         """For each excluded node without locks, a log index at or after their revocation."""
 
@@ -63,7 +64,7 @@ class Judge:
             self._commits.clear()
             self._unlocked_at.clear()
             self._returning.clear()
-            self._probation_ends = dict.fromkeys(c.health.judgements, c.now + PROBATION_MS)
+            self._probation_ends = dict.fromkeys(c.health.judgements, c.clock_ms + PROBATION_MS)
             self._judge()
 
     def on_connection_change(self, node_id: int) -> None:
@@ -152,9 +153,11 @@ class Judge:
         """Whether a follower is sick or on probation."""
         c = self.core
         if state in KEEPING_UP:
-            return c.health.is_excluded(node_id) and c.now < self._probation_ends.get(node_id, 0)
+            can_measure_lag = len(self._commits) > CAUGHT_UP_MS // SAMPLE_MS
+            has_passed = can_measure_lag and c.clock_ms >= self._probation_ends.get(node_id, 0)
+            return c.health.is_excluded(node_id) and not has_passed
         if node_id not in self._returning:
-            self._probation_ends[node_id] = c.now + PROBATION_MS
+            self._probation_ends[node_id] = c.clock_ms + PROBATION_MS
         return True
 
     def _is_lost(self, node_id: int) -> bool:
