@@ -24,6 +24,9 @@ REPORT_MS: Final = 250
 TRUST_MS: Final = 1500
 """The leader's reply is trusted for so long after the report. Revoked advisory locks stay unavailable for longer."""
 
+SITE_TRUST_BEATS: Final = 3
+"""The same for a site, in its heartbeat intervals. It loses its locks only after a long silence (sites.py)."""
+
 PATIENCE_MS: Final = 5000
 """How long the clients of a sick node wait for it while the other nodes continue."""
 
@@ -37,6 +40,7 @@ class Health:
         reports: the latest report of each follower, or of the leader.
         judgements: those of the latest leader, for the members that are not healthy. The dict is never modified.
         progressed_ms: the host's time of the last tick, or of the last progress of the work that prevents ticks.
+        uses_advisory_locks: the host sets it. Otherwise a site reports only changes, because its link may be metered.
         is_in_doubt: this node may have lost its locks without knowing it.
         is_left_behind: the others have continued without this node for `PATIENCE_MS`.
     """
@@ -48,7 +52,7 @@ class Health:
         self.reports: dict[int, HealthReport] = {}
         self.judgements: dict[int, Judgement] = {}
         self.progressed_ms = -1
-        self.is_in_doubt = self.is_left_behind = False
+        self.uses_advisory_locks = self.is_in_doubt = self.is_left_behind = False
         self._absent_since_ms: int | None = None
         self.saves = SaveTimes()
         self.judge = Judge(core)
@@ -113,9 +117,11 @@ class Health:
         if c.role == LEADER:
             self.judge.tick()
         elif c.leader in self.peers:
-            is_due = c.clock_ms >= self._report_at_ms and not c.config.hub_only
-            if is_due or self.storage != self._reported_state:
-                self._report_at_ms = c.clock_ms + REPORT_MS
+            next_ms = c.clock_ms + (c.config.site_heartbeat_ms if c.config.hub_only else REPORT_MS)
+            if c.config.hub_only and not self.uses_advisory_locks:
+                self._report_at_ms, self._answered_ms = next_ms, c.clock_ms
+            if c.clock_ms >= self._report_at_ms or self.storage != self._reported_state:
+                self._report_at_ms = next_ms
                 c.send(c.leader, self.report_for(c.leader, self.storage))
         self.is_in_doubt = not self._is_in_touch()
         self.note_absence(c.clock_ms, self.is_excluded(c.id))
@@ -129,12 +135,12 @@ class Health:
     def _is_in_touch(self) -> bool:
         """Heartbeats alone prove too little, because a slow link can deliver them long after an exclusion."""
         c = self.core
-        if c.config.hub_only:
-            return True
         if c.role == LEADER:
             return c.rule.is_quorum(c.configuration, c.leading.answering())
-        is_answered = c.leader not in self.peers or c.clock_ms <= self._answered_ms + TRUST_MS
-        return is_answered and c.now <= c.heard_leader_ms + 2 * c.config.election_ms and not self.is_excluded(c.id)
+        trust_ms = SITE_TRUST_BEATS * c.config.site_heartbeat_ms if c.config.hub_only else TRUST_MS
+        is_answered = c.leader not in self.peers or c.clock_ms <= self._answered_ms + trust_ms
+        hears_leader = c.config.hub_only or c.now <= c.heard_leader_ms + 2 * c.config.election_ms
+        return is_answered and hears_leader and not self.is_excluded(c.id)
 
     def report_for(self, node_id: int, state: str) -> HealthReport:
         """The report of this node for its leader or for one of its followers."""

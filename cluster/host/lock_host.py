@@ -62,6 +62,7 @@ class NodeLockHost:
         begun = [*filter(self._replica.has_begun, nodes)]
         self.awaits_incarnation = begun != nodes
         self.service.follow(core.term, serves=core.id in begun, peers=[one for one in begun if one != core.id])
+        core.health.uses_advisory_locks = bool(self.advisory.holders)
         is_connected = core.leader == core.id or core.leader in transport.up_peers()
         self.advisory.look(reaches_leader=is_connected and core.has_quorum() and not core.sites.misses_leader())
 
