@@ -103,8 +103,8 @@ class Witness(Model):
 
 
 class FenceWorld(TableLockWorld):
-    def __init__(self, seed, trace=False):
-        super().__init__(seed, trace, machine=partial(Witness, self))
+    def __init__(self, seed, trace=False, **options):
+        super().__init__(seed, trace, machine=partial(Witness, self), **options)
         self.proposed, self.last_commits = {}, {}
         self.stalls_at = self.stalled_until = 0
         self.paused, self.dropped = None, set()

@@ -27,8 +27,10 @@ from exdbsim.reads import Leases, Reads, WildClocks
 from exdbsim.regrets import Regrets
 from exdbsim.repairs import Repairs
 from exdbsim.sequence_world import SequenceWorld
+from exdbsim.sick_world import SickWorld
 from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
 from exdbsim.star import Star
+from exdbsim.with_health import with_health
 from exdbsim.world import Breaker, World
 
 TAIL = 60
@@ -80,6 +82,8 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "locks": LockWorld,
     "sequences": SequenceWorld,
     "advisory": AdvisoryWatchWorld,
+    "sick": SickWorld,
+    "health": with_health,
     "scopes": Wanderings,
     "blackouts": lambda seed, trace: Blackouts(seed, trace=trace),
 }
@@ -137,7 +141,7 @@ def run_kind(seed: int, kind: str, trace: bool = False, broken: str = "") -> Lif
             _live(world)
         except Exception as error:
             told = world.trace if world.trace is not None else _tail(KINDS[kind](seed, True))
-            raise _failure(world, told, error, f"{kind} {broken}".rstrip()) from error
+            raise _failure(seed, world, told, error, f"{kind} {broken}".rstrip()) from error
     return world
 
 
@@ -161,9 +165,9 @@ def _live(world: Life) -> None:
             world.trace.append(f"not judged from {world.now} ms on (docs/consensus.md names this limit): {excuse}")
 
 
-def _failure(world: Life, told: Sequence[str], error: Exception, kind: str) -> SeedFailure:
-    what = f"seed {world.seed} at {world.now} ms: {type(error).__name__}: {error}".replace("\n", " ")
-    return SeedFailure("\n".join([*told, what, REPLAY.format(seed=world.seed, kind=kind).rstrip()]))
+def _failure(seed: int, world: Life, told: Sequence[str], error: Exception, kind: str) -> SeedFailure:
+    what = f"seed {seed} at {world.now} ms: {type(error).__name__}: {error}".replace("\n", " ")
+    return SeedFailure("\n".join([*told, what, REPLAY.format(seed=seed, kind=kind).rstrip()]))
 
 
 def run_seed(
@@ -184,7 +188,7 @@ def run_seed(
     except Exception as error:
         told = world.trace or ([] if breaker else _tail(make(True)))
         word = "" if machine is Model else machine.__name__.removesuffix("Machine").lower()
-        raise _failure(world, told, error, word if kind is World else kind.__name__.lower()) from error
+        raise _failure(seed, world, told, error, word if kind is World else kind.__name__.lower()) from error
     return world
 
 

@@ -1,0 +1,100 @@
+"""Sick nodes do not stop the healthy ones (R19), and the simulator notices if a part of that rule is missing."""
+
+import pytest
+
+from exdbsim.checks import Violation
+from exdbsim.runs import run_kind
+from exdbsim.sick_world import FAULTS, SHAPES, SickWorld
+from exdbsim.with_health import WORLDS
+
+soak = pytest.mark.soak
+TRIES = 3
+
+
+def returns(value):
+    return lambda *_: value
+
+
+BROKEN = {
+    "heartbeats without progress": ("health.Health.is_stalled", returns(False), "three/leader/hung disk", "too long"),
+    "silence during work": ("long_work.LongWork.messages", returns([]), "three/all/hiccups", "need"),
+    "unsaved term": ("persistence.Persistence.has_saved_term", True, "five/leader/very slow disk", "unsaved term"),
+    "no handover": ("leader.Leader.hand_over", returns(None), "three/leader/full", "still leads"),
+    "handover in circles": ("judge.Judge._has_reported", returns(True), "three/all/full", "needless election"),
+    "no exclusion": ("judge.Judge._is_barred", returns(False), "learner/last/hung apply", "too long"),
+    "lag is ignored": ("judge.Judge._commit_of_age", returns(0), "three/follower/slow bulk", "too long"),
+    "disks are not compared": ("judge.SLOWER_MS", 10**6, "three/leader/slow disk", "still leads|too long"),
+    "absolute slowness": ("judge.SLOWER_FACTOR", 0, "three/all/slow disk", "needless|too long"),
+    "fixed election timeouts": (
+        "elections.Elections.patience_ms",
+        returns(0),
+        "three/all/slow disk",
+        "needless|too long",
+    ),
+    "never lost": ("judge.Judge._is_lost", returns(False), "one voter/follower/hung disk", "too long"),
+    "lost at once": ("judge.Judge._is_lost", returns(True), "three/follower/damaged", "has a lease"),
+    "lost before the commit": (
+        "judge.Judge._is_lost",
+        lambda judge, node_id: not judge.may_hold_locks(node_id),
+        "three/follower/hung disk",
+        "honours its locks",
+    ),
+    "endless probation": ("judge.PROBATION_MS", 10**6, "three/follower/slow disk", "does not return"),
+    "trust in old heartbeats": ("health.TRUST_MS", 10**6, "three/follower/congested link", "two sessions trust"),
+    "the same on a site": ("health.SITE_TRUST_BEATS", 1000, "site/last/congested link", "two sessions trust"),
+}
+"""The name in cluster/core, its replacement, a scenario and the symptom."""
+
+
+def play(scenario, seed):
+    shape, *fault = scenario.split("/")
+    SickWorld(seed, shape=shape, faults=[fault]).run()
+
+
+@pytest.mark.parametrize(
+    "scenario",
+    [
+        "three/leader/hung disk",
+        "three/leader/slow disk",
+        "three/follower/congested link",
+        "three/all/slow disk",
+        "three/all/full",
+        "three/all/hiccups",
+        "five/leader/damaged",
+        "one voter/follower/hung apply",
+        "site/last/congested link",
+        "old peer/leader/hung disk",
+    ],
+)
+def test_scenarios(scenario):
+    play(scenario, 0)
+
+
+@soak
+@pytest.mark.parametrize("scenario", sorted({one[2] for one in BROKEN.values()}))
+def test_the_scenarios_of_the_broken_rules_pass_with_the_real_ones(scenario):
+    for seed in range(TRIES):
+        play(scenario, seed)
+
+
+@soak
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("block", range(2 * len(SHAPES)))
+def test_each_fault_in_each_shape(block):
+    for seed in range(block * len(FAULTS), (block + 1) * len(FAULTS)):
+        run_kind(seed, "sick")
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize("rounds", [1, pytest.param(50, marks=soak)])
+def test_other_faults_with_health(rounds):
+    for seed in range(rounds * len(WORLDS)):
+        run_kind(seed, "health")
+
+
+@pytest.mark.parametrize("name", BROKEN)
+def test_a_broken_rule_is_detected(monkeypatch, name):
+    target, value, scenario, symptom = BROKEN[name]
+    monkeypatch.setattr(f"exdbsql.cluster.core.{target}", value)
+    with pytest.raises(Violation, match=symptom):
+        [play(scenario, seed) for seed in range(TRIES)]
