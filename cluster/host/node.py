@@ -636,6 +636,8 @@ class ClusterNode:
         """Whether new clients should come here. A full or damaged node takes them if no voter is healthy."""
         if (state := self.health()) not in (FULL, DAMAGED):
             return state == HEALTHY
+        if self._runtime.replica.core.health.is_excluded(self.node_id):  # it gets no locks
+            return False
         status = self.status()
         return not any(member.rank and status.health.get(member.node_id) == HEALTHY for member in status.members)
 
