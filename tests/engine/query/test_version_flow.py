@@ -1,6 +1,6 @@
 """``xmin`` stays a row's version, however it reaches a statement."""
 
-from contextlib import closing
+from contextlib import closing, nullcontext
 
 import pytest
 
@@ -21,6 +21,7 @@ SETUP = (
     f"""CREATE FUNCTION looped() {TABLE} LANGUAGE plpgsql AS
         'DECLARE r record; BEGIN FOR r IN {ROWS} LOOP id = r.id; n = r.n; x = r.x; RETURN NEXT; END LOOP; END'""",
     f"CREATE FUNCTION executed() {TABLE} LANGUAGE plpgsql AS $$BEGIN RETURN QUERY EXECUTE 'TABLE v'; END$$",
+    "CREATE PROCEDURE assign(INOUT a bigint) LANGUAGE plpgsql AS 'BEGIN a = 5; END'",
     "CREATE PROCEDURE compare(a bigint) LANGUAGE plpgsql AS 'BEGIN PERFORM a > 700; END'",
     """CREATE FUNCTION version_of(k int) RETURNS bigint LANGUAGE plpgsql AS
         'DECLARE r bigint; BEGIN SELECT x INTO r FROM v WHERE id = k; RETURN r; END'""",
@@ -221,6 +222,27 @@ def test_variables(con, kind, read):
     for use in MISUSES:
         with pytest.raises(exdbsql.NotSupportedError, match="xmin"):
             run(use)
+
+
+@pytest.mark.parametrize(
+    ("steps", "is_version"),
+    [
+        ("IF a = 0 THEN a = r.x; ELSE ASSERT a > 1; END IF; a = 5", False),
+        ("IF a = 0 THEN a = r.x; RETURN; END IF", False),
+        ("IF a = 5 THEN a = r.x; END IF", True),
+        ("a = r.x; IF a IS NULL THEN a = 0; RAISE 'missing'; END IF", True),
+        ("r.x = 5; a = r.x", False),
+        ("r.n = r.x; a = r.n", True),
+        ("a = r.x; CALL assign(a)", False),
+        ("a = (ARRAY[5, r.x])[1]", False),
+        ("a = (ARRAY[5] || ARRAY[5, r.x])[3]", True),
+        ("a = array_position(ARRAY[-1, r.x], r.x)", False),
+        ("PERFORM pg_advisory_xact_lock(r.x)", False),
+    ],
+)
+def test_only_a_variable_that_holds_a_version_is_limited(con, steps, is_version):
+    with pytest.raises(exdbsql.NotSupportedError, match="xmin") if is_version else nullcontext():
+        con.execute(f"DO $$DECLARE a bigint = 5; r v; BEGIN SELECT * INTO r FROM v; {steps}; ASSERT a > 1; END$$")
 
 
 def test_a_batch_ends_at_the_ctid_of_a_row(con):

@@ -83,6 +83,9 @@ class _Functions:
                 context.procedure,
                 [field(row, at) for at in range(len(columns))],
             )
+            if isinstance(variables, _Locals) and context.procedure.routine.outputs:
+                passed = {one.key for one in uses.uses}  # The procedure may have assigned them.
+                variables.values = {one: value for one, value in variables.values.items() if one not in passed}
         return row, record_of((one.name, one.type or TEXT) for one in columns)
 
     def _procedural(self, caller: VersionFlow, call: RoutineCall, args: list[Value]) -> Value:
@@ -100,7 +103,8 @@ class _Functions:
             return NOTHING
         state = _Locals(dict(zip(inputs, args, strict=False)))
         result = self.block(caller, call, block, state, {})
-        return result | (state.value(outputs[0]) if len(outputs) == 1 else record(map(state.value, outputs)))
+        final = [state.value(one).union(*(values.get(one, NOTHING) for values in state.returned)) for one in outputs]
+        return result | (final[0] if len(final) == 1 else record(final))
 
     def block(
         self, caller: VersionFlow, call: RoutineCall, block: nodes.Block, state: "_Locals", texts: Mapping[int, str]
@@ -121,7 +125,7 @@ class _Functions:
             return self._row(caller, call, texts.get(id(query), literal), using, using.value)
 
         result = NOTHING
-        for query, targets in _steps([block], {}):
+        for query, targets in _steps([block], state):
             if targets is None:
                 result |= _as(call.result_type, *run(query))
             else:
@@ -141,7 +145,10 @@ class _Locals(Variables):
     on_conflict = "use_column"
 
     def __init__(self, values: dict[nodes.Variable, Value]) -> None:
-        self.scope, self._values = _EMPTY.scope, values
+        self.scope, self.values = _EMPTY.scope, values
+        self.returned: list[dict[nodes.Variable, Value]] = []
+        """The values at each RETURN, for the output arguments."""
+        self.cursors: dict[nodes.Variable, nodes.Query] = {}
         self._records: dict[nodes.Variable, SqlType] = {}
 
     def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
@@ -153,29 +160,45 @@ class _Locals(Variables):
         return found and found[0]
 
     def value(self, variable: nodes.Variable) -> Value:
-        return self._values.get(variable, NOTHING)
+        return self.values.get(variable, NOTHING)
 
     def assign(self, targets: Sequence[nodes.Reference], row: Value, kind: SqlType) -> None:
         for at, (variable, name) in enumerate(targets):
             if name is None:
-                self._values[variable] = field(row, at) if at else _as(variable.type, row, kind)
+                self.values[variable] = field(row, at) if at else _as(variable.type, row, kind)
                 self._records[variable] = kind if variable.is_dynamic else variable.type
+            else:
+                old, members = self.value(variable), self._records.get(variable, variable.type).attributes or ()
+                self.values[variable] = record(
+                    field(row, at) if one == name else field(old, position) for position, (one, _) in enumerate(members)
+                )
 
 
-def _steps(
-    body: nodes.Body, cursors: dict[nodes.Variable, nodes.Query]
-) -> Iterator[tuple[nodes.Query, Sequence[nodes.Reference] | None]]:
+def _leaves_routine(node: nodes.Statement) -> bool:
+    """Whether the statements after this one do not run."""
+    if isinstance(node, nodes.Raise):
+        return node.level == "exception"
+    return isinstance(node, nodes.Return)
+
+
+def _steps(body: nodes.Body, state: _Locals) -> Iterator[tuple[nodes.Query, Sequence[nodes.Reference] | None]]:
     """The SQL of a body, each with the targets of its result. None stands for the function's result."""
     for node in body:
         match node:
             case nodes.Block():
                 yield from ((one.default, [nodes.Reference(one)]) for one in node.variables if one.default)
-                yield from _steps([*node.body, *(one for handler in node.handlers for one in handler.body)], cursors)
+                yield from _steps([*node.body, *(one for handler in node.handlers for one in handler.body)], state)
             case nodes.If():
-                for condition, branch in node.branches:
-                    yield condition, ()
-                    yield from _steps(branch, cursors)
-                yield from _steps(node.otherwise or (), cursors)
+                yield from ((condition, ()) for condition, _ in node.branches)
+                before, after = state.values, dict(state.values)
+                for branch in filter(None, (*(one for _, one in node.branches), node.otherwise)):
+                    state.values = dict(before)
+                    yield from _steps(branch, state)
+                    if not _leaves_routine(branch[-1]):
+                        after.update(state.values.items() - before.items())
+                state.values = after
+            case nodes.Assign(path=[str(name)]):
+                yield node.value, [nodes.Reference(node.variable, name)]
             case nodes.Assign():
                 yield node.value, () if node.path else [nodes.Reference(node.variable)]
             case nodes.Execute() | nodes.ForQuery():
@@ -183,9 +206,9 @@ def _steps(
             case nodes.Foreach():
                 yield node.array, node.targets
             case nodes.Open():
-                cursors[node.cursor] = node.query
+                state.cursors[node.cursor] = node.query
             case nodes.Fetch():
-                yield cursors.get(node.cursor, _EMPTY), node.targets
+                yield state.cursors.get(node.cursor, _EMPTY), node.targets
             case nodes.Diagnostics():
                 yield _EMPTY, [target for target, _ in node.items]
             case nodes.ForCursor() if node.cursor.query:
@@ -196,9 +219,11 @@ def _steps(
                 yield node.query, ()
             case nodes.Raise():
                 yield from ((one, ()) for one in node.arguments)
+            case nodes.Return(value=None):
+                state.returned.append(dict(state.values))
             case nodes.Return() | nodes.ReturnNext() if node.value:
                 yield node.value, None
             case nodes.ReturnQuery():
                 yield node.query, None
         if isinstance(node, nodes.Loop):
-            yield from _steps(node.body, cursors)
+            yield from _steps(node.body, state)

@@ -35,9 +35,9 @@ from exdbsql.engine.txn.routine_host import RoutineCall
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, XID, SqlType
 
-_TRANSACTION_FUNCTIONS: Final = re.compile("txid|xact|snapshot")
+_TRANSACTION_FUNCTIONS: Final = re.compile("txid|(?<!advisory_)xact|snapshot")
 _ORDERING: Final = re.compile(r"[<>]=?( A..)?|age|greatest|least|width_bucket|(int.|num)range")
-_SIZES: Final = re.compile(r".*length|cardinality|array_(upper|lower|ndims)|pg_column_size")
+_SIZES: Final = re.compile(r".*length|cardinality|array_(upper|lower|ndims)|pg_column_size|.*positions?|strpos")
 _KEEP_IDENTITY: Final = ("cast", "rtrim", "btrim", "lower", "upper", "md5")
 _GIVE_ROWS: Final = frozenset({"record_fields", "record_names"})
 _IGNORE_ORDER: Final = re.compile("count|sum|bit_xor|.*agg.*")
@@ -254,7 +254,7 @@ class VersionFlow:
             self._group([*keys, *args])
         if call.name in ("json_agg", "jsonb_agg"):
             return nested(None, as_document(args[0], call.args[0].known_type))
-        return NOTHING if call.name == "count" or "json" in call.name else _computed(*args)
+        return NOTHING if call.name == "count" or "json" in call.name else _elements(_computed(*args), call.type)
 
     def _window(self, call: p.WindowCall) -> Value:
         keys = self._values(call.spec.partition)
@@ -357,11 +357,15 @@ class VersionFlow:
         if name in ("field", "row") and (position := re.search(r"\[(\d+)\]$", node.template)):
             return field(args[0], int(position[1]))
         if name in ("record", "row", "||", "concat", "concat_ws") and not kind.is_json:
-            return record(args)
+            return _elements(record(args), kind)
         if name == "array" and versions(*args) and not any(one.path for arg in args for one in arg):
             return record(args)
         if name in _KEEP_IDENTITY or "record_fields" in dict(node.names) or node.template == "[({0},)]":
             return args[0]
+        if name == "subscript" and len(args) == 2 and versions(args[0]) and not kind.is_record:
+            number = self._text(node.args[1]) or ""
+            if number.isdecimal() and all(one.path for one in args[0]):
+                return field(args[0], int(number) - 1)
         args = [_elements(value, arg.type or kind) for value, arg in zip(args, node.args, strict=True)]
         if _TRANSACTION_FUNCTIONS.search(name):
             self._require(not versions(*args))
