@@ -22,8 +22,9 @@ from exdbsql.engine.txn import exclusions
 from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError
 from exdbsql.schema.model.expressions import called_function, referenced_columns
-from exdbsql.schema.model.table import IndexColumn
+from exdbsql.schema.model.table import PADDING_RULE, IndexColumn
 from exdbsql.schema.sqlstate import CHECK_VIOLATION, EXCLUSION_VIOLATION, UNIQUE_VIOLATION
+from exdbsql.schema.types.text_types import value_in_message
 
 _MANY: Final = 8
 """So many rows are looked at together first."""
@@ -33,18 +34,20 @@ _MANY_WRITES: Final = 64
 
 
 def key_text(store: TableStore, key: Key) -> str:
-    """A key as messages show it: ``(id)=(7)``."""
+    """A key as conflicts name it: ``(id)=(7)``. Programs read it, so its values do not follow the session's formats."""
     if store.primary is None:
         return f"row {key}"
-    return index_value_text(store.primary, key)
+    return index_value_text(store.primary, key, show=str)
 
 
-def index_value_text(index: Index, value: Any, row: Row | None = None) -> str:
+def index_value_text(
+    index: Index, value: Any, row: Row | None = None, show: Callable[[Any], str] = value_in_message
+) -> str:
     """A value of an index as messages show it: ``(a, b)=(1, 2)``."""
     parts = (value,) if index.width == 1 else value
     if index.is_computed:
         parts = [_shown(index, part, one, row) for part, one in zip(index.definition, parts, strict=True)]
-    return f"({', '.join(map(_part_text, index.definition))})=({', '.join(map(_value_text, parts))})"
+    return f"({', '.join(map(_part_text, index.definition))})=({', '.join(map(show, parts))})"
 
 
 def _shown(index: Index, part: IndexColumn, value: Any, row: Row | None) -> Any:
@@ -53,7 +56,8 @@ def _shown(index: Index, part: IndexColumn, value: Any, row: Row | None) -> Any:
     if row is not None and part.key_rule is not None and part.expression is None:
         return row[table.column_index(part.name)]
     inputs = referenced_columns(part.expression) if part.expression else ()
-    return "..." if part.key_rule is not None or table.has_key_rule(inputs) else value
+    rules = {part.key_rule, *(one.key_rule for one in table.columns if one.name in inputs)}
+    return value if rules <= {None, PADDING_RULE} else "..."
 
 
 def _part_text(part: IndexColumn) -> str:
@@ -61,10 +65,6 @@ def _part_text(part: IndexColumn) -> str:
     if part.expression is None:
         return part.name
     return part.expression if called_function(part.expression) else f"({part.expression})"
-
-
-def _value_text(value: Any) -> str:
-    return "null" if value is None else str(value)
 
 
 def unique_violation(store: TableStore, index: Index, value: Any, row: Row | None = None) -> IntegrityError:

@@ -30,6 +30,7 @@ from exdbsql.schema.errors import ConflictError, IntegrityError, InternalError, 
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import ForeignKey, Table, TableKind
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, INVALID_FOREIGN_KEY
+from exdbsql.schema.types.text_types import value_in_message
 
 Value = Any
 """Values of the columns of a foreign key: bare for one column, a tuple for more."""
@@ -252,7 +253,7 @@ class Reference:
 
     def _text(self, columns: Iterable[str], value: Value) -> str:
         parts = (value,) if self.width == 1 else value
-        return f"({', '.join(columns)})=({', '.join(map(str, parts))})"
+        return f"({', '.join(columns)})=({', '.join(map(value_in_message, parts))})"
 
     def missing_parent(self, value: Value) -> IntegrityError:
         """Return the error for a reference to a missing row."""

@@ -15,7 +15,7 @@ from typing import Any
 from uuid import UUID
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.types.datetime_types import format_date, format_time, format_timestamp, format_timestamptz
 from exdbsql.schema.types.number_types import has_invalid_padding
 from exdbsql.schema.values.array import Array
@@ -78,6 +78,14 @@ def _element_to_text(value: Any) -> str:
     if isinstance(value, bool):
         return "t" if value else "f"
     return format_bytes(value) if isinstance(value, bytes) else value_to_text(value)
+
+
+def value_in_message(value: Any) -> str:
+    """A value of a key or row as the detail of an error shows it."""
+    try:
+        return "null" if value is None else _element_to_text(value)
+    except Error:  # The key of an index need not be a SQL value.
+        return str(value)
 
 
 def text_conversions() -> Conversions:

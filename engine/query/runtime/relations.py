@@ -10,6 +10,7 @@ from typing import Any, Final, NoReturn
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import DataError, Error, IntegrityError, ProgrammingError
+from exdbsql.schema.types.text_types import value_in_message
 from exdbsql.schema.values.array import Array
 
 EMPTY: Final[tuple[Any, ...]] = ()
@@ -187,7 +188,7 @@ def null_violation(table: str, column: str) -> NoReturn:
 
 def check_violation(table: str, constraint: str, row: tuple[Any, ...]) -> NoReturn:
     """Raise 23514."""
-    shown = ", ".join("null" if v is None else str(v) for v in row)
+    shown = ", ".join(map(value_in_message, row))
     raise IntegrityError(
         f'new row for relation "{table}" violates check constraint "{constraint}"',
         sqlstate=sqlstate.CHECK_VIOLATION,
