@@ -48,6 +48,7 @@ from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import refuse_distributed_orphans, waivers_of
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
+from exdbsql.engine.txn.writes.references import check_new_orphans
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.changed_objects import changed_tables
@@ -95,7 +96,7 @@ def commit_with_ddl(database: EngineState, transaction: Transaction, catalog: Pr
         IntegrityError, DataError: what others committed meanwhile does not fit.
     """
     changes = commits.changes_of(transaction)
-    _check_new_exclusions(transaction, catalog, changes)
+    _check_deferred(database, transaction, catalog, changes)
     costly = CostlyKeys(changes)
     keys = {store.definition.id: costly.for_entry(store, writes) for store, writes in changes if store.costly_indexes}
     for _ in range(_ROUNDS):
@@ -151,12 +152,20 @@ def _finish(
             database.publish(placed, database.head[1], dots, is_written=True)
 
 
-def _check_new_exclusions(transaction: Transaction, catalog: PrivateCatalog, changes: Changes) -> None:
-    """Check the deferrable exclusion constraints of created tables, whose indexes the later checks do not yet have."""
+def _check_deferred(database: EngineState, transaction: Transaction, catalog: PrivateCatalog, changes: Changes) -> None:
+    """Check the deferrable constraints that the later checks miss.
+
+    Those lack the exclusion indexes of created tables, and skip NOT VALID foreign keys to altered tables.
+    """
     for store, _ in changes:
         for index in store.exclusions if store.definition.id not in catalog.shared else ():
             if index.key.deferrable:
                 constraints.check_index(transaction.by_table[store], index, transaction.snapshot)
+        if altered := catalog.altered.get(store.definition.id):
+            for reference in catalog.links.incoming.get(store, ()):
+                if not reference.key.is_valid and transaction.deferral.is_deferred(reference.key):
+                    former = database.links.incoming.get(altered.origin, ())
+                    check_new_orphans(transaction, reference.whole or reference, former)
 
 
 def _check_conflicts(
@@ -224,7 +233,7 @@ def prepare_with_ddl(
 ) -> PreparedCommit:
     """The first of two steps of a commit through the log; as ``Database.prepare_commit``, under no lock."""
     changes = commits.changes_of(transaction)
-    _check_new_exclusions(transaction, catalog, changes)
+    _check_deferred(database, transaction, catalog, changes)
     replicated, local = commits.split_by_kind(changes)
     resolved = resolve(database, transaction, catalog)
     _check_growth(database, catalog, changes)

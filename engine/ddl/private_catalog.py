@@ -118,6 +118,7 @@ def _with_tables(
             own.pop(old.id, None)
             altered.pop(old.id, None)
     for action in actions:
+        transaction.deferral = transaction.deferral.after_change(action.old, action.new)
         if names := action.kept_deferrables:
             transaction.deferral = transaction.deferral.renamed(names)
         if (table := _after_action(transaction, catalog, action)) is not None:

@@ -22,12 +22,15 @@ Deferrable: TypeAlias = ForeignKey | UniqueKey
 
 
 class Deferral:
-    """An immutable record of which constraints a transaction defers."""
+    """An immutable record of which constraints a transaction defers.
 
-    __slots__ = ("_said",)
+    `unvalidated` has the IDs of the tables to which it has added a NOT VALID foreign key, which accepts earlier orphans.
+    """
 
-    def __init__(self, said: Mapping[str | None, bool]) -> None:
-        self._said = said
+    __slots__ = ("_said", "unvalidated")
+
+    def __init__(self, said: Mapping[str | None, bool], unvalidated: frozenset[int] = frozenset()) -> None:
+        self._said, self.unvalidated = said, unvalidated
 
     def is_deferred(self, key: Deferrable) -> bool:
         """Whether a constraint is not checked before the commit."""
@@ -48,13 +51,19 @@ class Deferral:
     def after(self, names: Sequence[str] | None, *, deferred: bool) -> "Deferral":
         """Return the state after SET CONSTRAINTS. None names all deferrable constraints."""
         if names is None:
-            return Deferral({None: deferred})
-        return Deferral({**self._said, **dict.fromkeys(names, deferred)})
+            return Deferral({None: deferred}, self.unvalidated)
+        return Deferral({**self._said, **dict.fromkeys(names, deferred)}, self.unvalidated)
 
     def renamed(self, names: Mapping[str, str]) -> "Deferral":
         """Return the state after constraints have got new names. A former name stays, as other tables may use it."""
         said = {name: is_deferred for name, is_deferred in self._said.items() if name not in names.values()}
-        return Deferral({**said, **{new: self._said[old] for old, new in names.items() if old in self._said}})
+        said.update({new: self._said[old] for old, new in names.items() if old in self._said})
+        return Deferral(said, self.unvalidated)
+
+    def after_change(self, old: Table, new: Table) -> "Deferral":
+        """Return the state after one action of DDL on a table."""
+        before, after = (sum(not key.is_valid for key in table.foreign_keys) for table in (old, new))
+        return Deferral(self._said, self.unvalidated | {new.id}) if after > before else self
 
 
 AS_DEFINED: Final = Deferral({})

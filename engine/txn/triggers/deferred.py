@@ -13,6 +13,7 @@ from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_changes import detached_leaves, narrowed_leaves
 from exdbsql.schema.model.partition_tree import partitions_of, subtree_of
+from exdbsql.schema.model.triggers import Trigger
 from exdbsql.schema.sqlstate import OBJECT_IN_USE
 
 if TYPE_CHECKING:
@@ -64,7 +65,8 @@ def fire_deferred(txn: "Transaction", *, at_commit: bool) -> None:
         due: list[DeferredEvent] = []
         kept: list[DeferredEvent] = []
         for event in _in_order(txn.deferred_events):
-            (due if at_commit or not txn.deferral.defers(event[0].call.trigger) else kept).append(event)
+            trigger = None if at_commit else _current_trigger(txn, event[0])
+            (kept if trigger and txn.deferral.defers(trigger) else due).append(event)
         if not due:
             return
         txn.deferred_events = None
@@ -90,12 +92,17 @@ def _fire(txn: "Transaction", events: list[DeferredEvent]) -> None:
 
 
 def _current_function(txn: "Transaction", queued: CompiledTrigger) -> TriggerFunction | None:
-    """The function of a trigger that may have been renamed since its event. None if the trigger was dropped."""
+    trigger = _current_trigger(txn, queued)
+    return CompiledTrigger(queued.call._replace(trigger=trigger), None).function(txn, {}) if trigger else None
+
+
+def _current_trigger(txn: "Transaction", queued: CompiledTrigger) -> Trigger | None:
+    """The definition of a trigger that may have been renamed since its event. None if the trigger was dropped."""
     before = queued.call.trigger
     triggers = txn.dictionary.triggers.get(before.relation, ())
     found = [one for one in triggers if one.name == before.name]
     found = found or [one for one in triggers if replace(one, name=before.name) == before]
-    return CompiledTrigger(queued.call._replace(trigger=found[0]), None).function(txn, {}) if found else None
+    return found[0] if found else None
 
 
 def check_not_in_use(

@@ -141,9 +141,8 @@ def check_all(txn: Transaction, references: Iterable[Reference]) -> None:
             for changes in row_changes(txn, store):
                 gone = {one.parent_value(old): row for _, old, row in changes if old}
                 check_children(txn, one, {v: row for v, row in gone.items() if not (one.is_null(v) or v in waived)})
-            if reference.key.is_valid and (former := _references_before_copy(txn, store)) is not None:
-                rows = (row for row in txn.scan_in_batches(reference.child) if read(row) not in waived)
-                _check_new_orphans(txn, reference, rows, former)
+            if (former := _references_before_copy(txn, store)) is not None:
+                check_new_orphans(txn, reference, former)
 
 
 def _references_before_copy(txn: Transaction, store: TableStore) -> Sequence[Reference] | None:
@@ -157,15 +156,20 @@ def _references_before_copy(txn: Transaction, store: TableStore) -> Sequence[Ref
     return None
 
 
-def _check_new_orphans(
-    txn: Transaction, reference: Reference, rows: Iterable[Row], former: Iterable[Reference]
-) -> None:
-    """Raise 23503 if a row references a missing value, unless an earlier transaction has waived its check."""
-    values = filterfalse(reference.is_null, map(reference.child_value, yielding(rows)))
+def check_new_orphans(txn: Transaction, reference: Reference, former: Iterable[Reference]) -> None:
+    """Raise 23503 if the transaction has left a row without its parent. `former` has the foreign keys before its DDL."""
+    child_id = reference.child.definition.id
+    if not reference.key.is_valid and child_id in txn.deferral.unvalidated:
+        return
+    values = filterfalse(reference.is_null, map(reference.child_value, yielding(txn.scan_in_batches(reference.child))))
     missing = {value for value in values if reference.parent_key_seen(txn, value) is None}
-    for one in former if missing else ():
-        if one.child.definition.id == reference.child.definition.id:
-            missing -= orphaned_values(one, one.child.rows_at())
+    missing.difference_update(waivers_of(txn).get(reference.name, ()))
+    earlier = [one for one in former if missing and one.child.definition.id == child_id]
+    for one in earlier:
+        missing -= orphaned_values(one, one.child.rows_at())
+    if missing and not reference.key.is_valid:  # DDL may have converted the value of an earlier orphan.
+        stored = (one.child_value(row) for one in earlier for row in yielding(one.child.rows_at().values()))
+        missing.intersection_update(stored)
     if missing:
         raise reference.remaining_child(missing.pop())
 
