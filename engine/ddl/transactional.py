@@ -4,6 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from exdbsql.engine.ddl.own_writes import change_counts, has_client_writes
+from exdbsql.engine.ddl.padded_columns import keeping_padding, stores_padding, trimming_steps
 from exdbsql.engine.ddl.private_catalog import execute_privately
 from exdbsql.engine.ddl.temporary import after_permanent_ddl, execute_temporary, for_temporary, without_objects
 from exdbsql.engine.mvcc.table import TableStore
@@ -12,23 +13,35 @@ from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.rebuilds import compiles_current_values
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.startup import in_startup_schema
+from exdbsql.schema.base.stored_names import sibling_name
 from exdbsql.schema.model.ddl_statements import (
+    AlterTrigger,
     CreateIndex,
-    CreateMaterializedView,
     CreateTable,
     DdlStatement,
     DropTable,
 )
-from exdbsql.schema.model.partition_members import key_columns
-from exdbsql.schema.model.table import Column
 
 
 def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
     """Apply a statement to the private catalog of a transaction, or to its temporary tables."""
-    temporary, below = transaction.temporary, transaction.below
     if isinstance(statement, CreateTable) and stores_padding(database):
-        statement = _keeping_padding(statement)
+        statement = keeping_padding(statement)
+    before = transaction.catalog, transaction.temporary, dict(transaction.by_table), transaction.deferral
+    try:
+        for step in (*trimming_steps(transaction.dictionary, statement), statement):
+            _execute(database, transaction, step)
+    except BaseException:
+        transaction.catalog, transaction.temporary, transaction.by_table, transaction.deferral = before
+        raise
+    if isinstance(statement, AlterTrigger):
+        old, new = (sibling_name(statement.relation, name) for name in (statement.name, statement.new_name))
+        if any(one.constraint_name == new for one in transaction.dictionary.triggers.get(statement.relation, ())):
+            transaction.deferral = transaction.deferral.renamed({old: new})
+
+
+def _execute(database: EngineState, transaction: Transaction, statement: DdlStatement) -> None:
+    temporary, below = transaction.temporary, transaction.below
     if (own := for_temporary(statement, below)) is not None:
         transaction.temporary = execute_temporary(transaction, temporary, _ignoring_padding(own))
         return
@@ -39,14 +52,12 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
         if isinstance(statement, CreateIndex):
             statement = replace(statement, index=statement.index.without_inert_collations())
     catalog = private_catalog_of(database, transaction)
-    by_table = dict(transaction.by_table)
     may_repeat = database.disk.is_open and not has_client_writes(transaction, catalog)
     try:
         made = execute_privately(transaction, catalog, statement, in_cluster=database.in_cluster)
         if temporary is not None:
             temporary = after_permanent_ddl(transaction, temporary, statement, catalog, made)
     except BaseException:
-        transaction.by_table = by_table
         if transaction.builds is not None:
             transaction.builds.close()
         raise
@@ -88,27 +99,6 @@ def drop_temporary(transaction: Transaction) -> None:
         statement = DropTable(tuple(transaction.temporary.tables), cascade=True)
         transaction.temporary = execute_temporary(transaction, transaction.temporary, statement)
     transaction.temporary = without_objects(transaction.temporary)
-
-
-def stores_padding(database: EngineState) -> bool:
-    """Whether a new column may have `Column.keeps_padding`. A start-up schema must always give the same tables."""
-    return database.has_level_4() and compiles_current_values() and not in_startup_schema()
-
-
-def _keeping_padding(statement: CreateTable) -> CreateTable:
-    """Stop the trimming of bpchar where a key is unlikely, because some kinds of keys do not support a `key_rule`."""
-    table, is_view = statement.table, isinstance(statement, CreateMaterializedView)
-    if statement.exclusions:
-        return statement
-    keyed = {name for keys in (table.unique_keys, table.foreign_keys) for key in keys for name in key.columns}
-    keyed.update(key_columns(table))
-
-    def padded(column: Column) -> Column:
-        kind = column.type.element or (column.type if is_view else None)
-        applies = kind and kind.trimmed and column.domain is None and column.name not in keyed
-        return replace(column, type=column.type.unconstrained) if applies else column
-
-    return replace(statement, table=replace(table, columns=tuple(map(padded, table.columns))))
 
 
 def _ignoring_padding(statement: DdlStatement) -> DdlStatement:

@@ -300,6 +300,8 @@ def _set_types(dictionary: "Dictionary", table: Table, *actions: SetType) -> "Di
 
 def _retyped_column(dictionary: "Dictionary", table: Table, action: SetType) -> Column:
     column = column_of(table, action.name)
+    if action.only_trims:
+        return replace(column, type=action.type)
     require_no_view_uses(dictionary, table.name, action.name)
     for other in table.columns:
         if other.generated is not None and action.name in referenced_columns(other.generated):

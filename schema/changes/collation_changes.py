@@ -160,5 +160,4 @@ def _check_table(dictionary: "Dictionary", table: Table) -> None:
 
 
 def _refused(what: str) -> NotSupportedError:
-    hint = "The same holds for a bpchar[] column that keeps its padding. ALTER COLUMN ... TYPE removes it."
-    return NotSupportedError(f"nondeterministic collations are not supported for {what}", hint=hint)
+    return NotSupportedError(f"nondeterministic collations are not supported for {what}")

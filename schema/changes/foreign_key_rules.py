@@ -83,7 +83,7 @@ def _parent_columns(key: ForeignKey, parent: Table, indexes: Iterable[IndexDef])
 
 def _unusable_key(parent: Table, columns: tuple[str, ...], what: str) -> DatabaseError:
     if parent.has_key_rule(columns):
-        return NotSupportedError("a foreign key to a padded bpchar[] or a nondeterministic collation is not supported")
+        return NotSupportedError("a foreign key to a column with a nondeterministic collation is not supported")
     message = f'cannot use a deferrable {what} for referenced table "{parent.name}"'
     return ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
 

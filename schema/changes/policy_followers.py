@@ -74,7 +74,7 @@ def _after_lost_columns(
     before: "Dictionary", made: "Dictionary", old: Table, new: Table, statement: ddl.DdlStatement, *, cascade: bool
 ) -> "Dictionary":
     steps = statement.actions if isinstance(statement, ddl.AlterTable) and statement.name == old.name else ()
-    retyped = {step.name for step in steps if isinstance(step, actions.SetType)}
+    retyped = {step.name for step in steps if isinstance(step, actions.SetType) and not step.only_trims}
     dropped = {step.name for step in steps if isinstance(step, actions.DropColumn)}
     dropped |= set(old.column_names).difference(new.column_names)
     for column in sorted(retyped | dropped):

@@ -115,9 +115,11 @@ def _after_column_changes(
     for step in steps:
         if isinstance(step, actions.RenameColumn):
             return _with_renamed_column(before, made, old.name, step.name, step.new_name)
-        for use in _column_uses(before, made, old.name, step.name) if isinstance(step, actions.SetType) else ():
+        if not isinstance(step, actions.SetType) or step.only_trims:
+            continue
+        for use in _column_uses(before, made, old.name, step.name):
             place = "by a function or procedure" if isinstance(use.owner, Routine) else "in a trigger definition"
-            detail = f'{described(before, use)} depends on column "{getattr(step, "name", "")}"'
+            detail = f'{described(before, use)} depends on column "{step.name}"'
             raise NotSupportedError(f"cannot alter type of a column used {place}", detail=detail)
     dropped = {step.name for step in steps if isinstance(step, actions.DropColumn)}
     for column in old.column_names:

@@ -104,13 +104,17 @@ class RenameConstraint:
 
 @lazy_dataclass(frozen=True)
 class SetType:
-    """``ALTER COLUMN ... TYPE t [USING expression]``; without `using` values convert by assignment."""
+    """``ALTER COLUMN ... TYPE t [USING expression]``; without `using` values convert by assignment.
+
+    With `only_trims`, it removes the padding of a bpchar[] column, so views and other dependents may stay.
+    """
 
     name: str
     type: SqlType
     using: str | None = None
     domain: Domain | None = None
     collation: str | None = None
+    only_trims: bool = field(default=False, compare=False, repr=False)
 
 
 @lazy_dataclass(frozen=True)

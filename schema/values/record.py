@@ -14,7 +14,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, ProgrammingError
-from exdbsql.schema.values.array import element_order
+from exdbsql.schema.values.array import Array, element_order
 from exdbsql.schema.values.conversion import shortened
 
 _SPACES: Final = " \t\n\r\v\f"
@@ -34,7 +34,7 @@ class Shape:
         sort_keys: the positions of the fields that have a collation, with the function that gives their sort key.
         composite: the named type of the records, or None.
         collations: the name of the collation of each field, or None. It may be empty if no field has one.
-        padded: the positions of the char(n) fields, whose trailing spaces do not count.
+        padded: the positions of the char(n) and char(n)[] fields, whose trailing spaces do not count.
     """
 
     attributes: tuple[tuple[str, Any], ...]
@@ -48,7 +48,9 @@ class Shape:
     def __post_init__(self) -> None:
         object.__setattr__(self, "names", tuple(name for name, _ in self.attributes))
         object.__setattr__(self, "types", tuple(kind for _, kind in self.attributes))
-        padded = (i for i, kind in enumerate(self.types) if kind is not None and kind.name == "character")
+        padded = (
+            i for i, kind in enumerate(self.types) if kind is not None and (kind.element or kind).name == "character"
+        )
         object.__setattr__(self, "padded", tuple(padded))
 
     def __call__(self, *values: Any) -> "Record":
@@ -78,7 +80,7 @@ class Record(Sequence[Any]):
     def _key(self) -> tuple[Any, ...]:
         if not self.shape.padded:
             return self.values
-        return tuple(v and v.rstrip(" ") if i in self.shape.padded else v for i, v in enumerate(self.values))
+        return tuple(_unpadded(v) if i in self.shape.padded else v for i, v in enumerate(self.values))
 
     def _order(self, sort_keys: Iterable[tuple[int, Callable[[Any], Any]]]) -> list[Any]:
         values = list(self._key())
@@ -122,6 +124,12 @@ class Record(Sequence[Any]):
 
     def __reduce__(self) -> tuple[object, ...]:
         return Record, (self.values, Shape(self.attributes, (), self.shape.composite, self.shape.collations))
+
+
+def _unpadded(value: Any) -> Any:
+    if isinstance(value, Array):
+        return Array.of_elements(tuple(map(_unpadded, value)))
+    return value and value.rstrip(" ")
 
 
 def format_record(texts: Iterable[str | None]) -> str:

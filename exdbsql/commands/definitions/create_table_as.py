@@ -12,7 +12,7 @@ from typing import Any
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.control import CreateTableAs
-from exdbsql.engine.ddl.transactional import stores_padding
+from exdbsql.engine.ddl.padded_columns import stores_padding
 from exdbsql.engine.mvcc.memory import rows_size_function
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.codegen.function import in_numeric_context

@@ -11,6 +11,7 @@ from exdbsql.commands.definitions.large_objects import follow_ddl
 from exdbsql.commands.definitions.partition_bounds import with_constant_bound
 from exdbsql.commands.definitions.routine_ddl import check_code, with_session_settings
 from exdbsql.commands.planning.statement_cache import DdlText
+from exdbsql.engine.ddl.padded_columns import trimming_steps
 from exdbsql.engine.ddl.table_locks import (
     implied_locks,
     indexed_tables,
@@ -21,13 +22,14 @@ from exdbsql.engine.ddl.table_locks import (
 )
 from exdbsql.engine.ddl.temporary import for_temporary, split_by_sort
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.schema.base.stored_names import is_temporary_name
+from exdbsql.schema.base.stored_names import bare_name, is_temporary_name
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.errors import ConflictError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDatabase,
     AlterPolicy,
+    AlterTable,
     CreateDatabase,
     CreatePolicy,
     CreateTableLike,
@@ -49,10 +51,18 @@ def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText
         _change_both_sorts(session, database, *parts)
         return
     ddl = with_session_settings(session, ddl)
-    statement, text = replace(ddl.statement, role=session.settings.current_user), ddl.text
+    statement = replace(ddl.statement, role=session.settings.current_user)
     if isinstance(statement, CreatePolicy | AlterPolicy):
         statement = replace(statement, session_user=session.settings.session_user)
     session.check_roles()
+    trimming = trimming_steps(session.dictionary, statement)
+    _execute(session, database, replace(ddl, statement=statement), trimming)
+    for name in dict.fromkeys(bare_name(step.name) for step in trimming):
+        session.notice(f'the affected bpchar[] columns of table "{name}" no longer keep trailing spaces')
+
+
+def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText, trimming: list[AlterTable]) -> None:
+    statement, text = ddl.statement, ddl.text
     if for_temporary(statement, session.permanent_dictionary) is not None:  # It needs no quorum and no log.
         if ddl.tag.startswith("CREATE"):
             session.require_create(temporary=True)
@@ -63,14 +73,16 @@ def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText
         if isinstance(statement, (CreateDatabase, AlterDatabase, DropDatabase)):
             session.check_database_statement(statement)
         elif not isinstance(statement, NamespaceStatement):
-            authorize_ddl(session.dictionary, statement)  # before any row is read, locked or logged
+            for step in (statement, *trimming):
+                authorize_ddl(session.dictionary, step)  # before any row is read, locked or logged
     database.require_quorum()
     is_alone = session.block.autocommitting
     if is_alone and session.settings.get("read_consistency") == "local":
         database.catch_up()  # the statement must see the definitions that other nodes have committed
     statement = with_constant_bound(session, statement)
     if session.coordination.waits:
-        session.lock_tables(*_locks_of(session, statement))
+        for step in (*trimming, statement):
+            session.lock_tables(*_locks_of(session, step))
         if is_concurrent(statement):
             _await_writers(session, statement)
     check_code(session, statement, text)
