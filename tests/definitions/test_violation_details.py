@@ -8,6 +8,7 @@ import exdbsql
 @pytest.mark.parametrize("constraint", ["UNIQUE (a, b, c)", "CHECK (NOT b)", "FOREIGN KEY (a, b, c) REFERENCES p"])
 def test_arrays_booleans_and_bytes(constraint):
     with exdbsql.connect() as con:
+        con.autocommit = True
         con.execute("CREATE TABLE p (a text[], b bool, c bytea, PRIMARY KEY (a, b, c))")
         con.execute(f"CREATE TABLE t (a text[], b bool, c bytea, {constraint})")
         with pytest.raises(exdbsql.IntegrityError) as caught:

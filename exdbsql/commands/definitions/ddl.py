@@ -81,8 +81,8 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText, t
         database.catch_up()  # the statement must see the definitions that other nodes have committed
     statement = with_constant_bound(session, statement)
     if session.coordination.waits:
-        for step in (*trimming, statement):
-            session.lock_tables(*_locks_of(session, step))
+        for one in (*trimming, statement):
+            session.lock_tables(*_locks_of(session, one))
         if is_concurrent(statement):
             _await_writers(session, statement)
     check_code(session, statement, text)
