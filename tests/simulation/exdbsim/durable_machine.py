@@ -47,6 +47,9 @@ class SimulatedNode:
     def supports_level(self, level: int) -> bool:
         return True
 
+    def status(self):
+        return self.replica.status()
+
     def can_commit(self) -> bool:
         return self.replica.has_quorum()
 

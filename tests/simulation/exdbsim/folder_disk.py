@@ -70,6 +70,7 @@ class FolderDisk:
     def open(self) -> NodeStorage:
         """A new incarnation begins with what is there."""
         self.storage = NodeStorage(self._folder, self._node_id, self._schema)
+        self.storage._checkpoints._ticker.stop()  # a seed must determine the run
         self._is_open = True
         return self.storage
 
