@@ -355,6 +355,10 @@ class ClusterNode:
             if self._runtime.proposals.ended_by:
                 raise leaving_error(self._runtime.proposals.ended_by)
             raise no_quorum_error(self.quorum_report())
+        self.refuse_if_left_behind()
+
+    def refuse_if_left_behind(self) -> None:
+        """Raise NoQuorumError if this node has been sick for so long that its clients should turn to the others."""
         if self._listener.runtime.replica.core.health.is_left_behind:
             raise NoQuorumError(
                 f"node {self.node_id} is {self.health()}, and the other nodes continue without it",

@@ -117,7 +117,7 @@ class ModelNode:
         self.replication = replication
         self.stopped = False
         self.count = 0
-        self.status: dict[str, str] = {}
+        self.outcomes: dict[str, str] = {}
         self.unheard: Callable[[object], object] | None = None
         log.nodes.append(self)
         replication.log.use_level(self.feature_level)
@@ -136,13 +136,13 @@ class ModelNode:
         if self.log.lose_command:
             self.log.lose_command = False
             transaction_id = f"{self.node_id}-7-{self.count}"
-            self.status[transaction_id] = "unknown"
+            self.outcomes[transaction_id] = "unknown"
             raise CommitOutcomeUnknownError("nobody knows", transaction_id=transaction_id)
         result = self.log.append(Origin(self.node_id, 7, self.count), command)
         if self.log.lose_answer:
             self.log.lose_answer = False
             transaction_id = f"{self.node_id}-7-{self.count}"
-            self.status[transaction_id] = "void" if isinstance(result, Exception) else "committed"
+            self.outcomes[transaction_id] = "void" if isinstance(result, Exception) else "committed"
             raise CommitOutcomeUnknownError("the answer was lost", transaction_id=transaction_id)
         return result
 
@@ -154,9 +154,9 @@ class ModelNode:
         sending.settle(self.submit(command))
         return sending
 
-    def quorum_report(self) -> SimpleNamespace:
+    def status(self) -> SimpleNamespace:
         """No other member is active, so these nodes build at the entry."""
-        return SimpleNamespace(members=())
+        return SimpleNamespace(node_id=self.node_id, leader=None, awaited=set(), sites=set(), health={})
 
     def read_mark(self) -> None:
         self.require_quorum()
@@ -175,6 +175,9 @@ class ModelNode:
         if not self.log.has_quorum:
             raise NoQuorumError("ranks present 1 of 3")
 
+    def wants_clients(self) -> bool:
+        return True
+
     def can_commit(self) -> bool:
         return self.log.has_quorum and not self.stopped
 
@@ -182,7 +185,7 @@ class ModelNode:
         self.require_quorum()
 
     def transaction_status(self, transaction_id: str) -> str:
-        return self.status.get(transaction_id, "unknown")
+        return self.outcomes.get(transaction_id, "unknown")
 
     def stop(self, wait: object) -> None:
         self.stopped = True

@@ -104,9 +104,9 @@ class ModelNode:
         sending.settle(self.submit(command))
         return sending
 
-    def quorum_report(self) -> SimpleNamespace:
+    def status(self) -> SimpleNamespace:
         """No other member is active, so these nodes build at the entry."""
-        return SimpleNamespace(members=())
+        return SimpleNamespace(node_id=self.node_id, leader=None, awaited=set(), sites=set(), health={})
 
     def read_mark(self) -> None:
         self.catch_up()

@@ -327,12 +327,13 @@ class LockOwner:
             raise call.result
         return call.result
 
-    def wait_for(self, call: Call) -> None:
-        """Wait for something other than a lock, until the statement is cancelled or times out."""
+    def wait_for(self, call: Call, check: Callable[[], object] = bool) -> None:
+        """Wait for something other than a lock, until the statement is cancelled or times out, or `check` raises."""
 
         def poll() -> None:
             while not call.wait(POLL_S):
                 self.check_cancelled()
+                check()
 
         self._running.wait(poll)
 

@@ -135,13 +135,17 @@ class Consistency:
         return replication is not None and bool(replication.node.reads.is_cut_off)
 
     def _wait(self) -> Error | None:
-        """Wait until the node is current. Return the reason if it cannot be."""
+        """Wait until the node is current. Return the reason if it cannot be.
+
+        Raises:
+            NoQuorumError: the node is sick. Unlike one that is cut off, it knows that its rows are outdated.
+        """
         replication = self._database.replication
         if replication is None or replication.is_detached:
             return None
         call: Call = replication.node.reads.begin(by_lease=not self.linearizable)
         if not call.done:
-            self._block.locks.wait_for(call)
+            self._block.locks.wait_for(call, replication.node.refuse_if_left_behind)
         return call.result if isinstance(call.result, Error) else None
 
     def after_query(self) -> None:

@@ -177,8 +177,8 @@ class Cluster:
             self.log.lose_command = self.log.lose_answer = self.log.interrupt = False
             if skipped:
                 node.take_over()
-            for transaction_id, status in list(node.status.items()):
-                node.status[transaction_id] = "void" if status == "unknown" else status
+            for transaction_id, status in list(node.outcomes.items()):
+                node.outcomes[transaction_id] = "void" if status == "unknown" else status
         return None
 
     def _come_and_go(self, node: Node, what: str) -> None:

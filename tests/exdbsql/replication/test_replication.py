@@ -161,7 +161,7 @@ def test_keys_of_an_unknown_commit_are_free_again_once_the_outcome_is_known(node
     con.execute("INSERT INTO scratch VALUES (1, 'y')")
     with pytest.raises(ConflictError):
         con.commit()
-    log.nodes[0].status[next(iter(log.nodes[0].status))] = "void"
+    log.nodes[0].outcomes[next(iter(log.nodes[0].outcomes))] = "void"
     con.execute("INSERT INTO scratch VALUES (1, 'z')")
     con.commit()
 
@@ -181,7 +181,7 @@ def test_what_an_interrupted_commit_has_set_aside_is_free_when_its_end_is_known(
         con.commit()
     node = log.nodes[0]
     if is_unknown:
-        node.status["0-7-9"] = "void"
+        node.outcomes["0-7-9"] = "void"
         node.unheard(CommitOutcomeUnknownError("nobody knows", transaction_id="0-7-9"))
     else:
         node.unheard(NoQuorumError("it never left"))
