@@ -437,8 +437,9 @@ class Disk:
             rocks.stop()  # also ends a compaction of the ticker
         for task in (*self._tickers, self.scrubbing, self._renewing):
             task.stop()
-        self.scrub.close()
-        self._renewal.close()
+        for work in self.scrub, self._renewal:
+            with suppress(ValueError):  # a finalizer has called this method within one of its steps
+                work.close()
         for remove in self._removals.values():
             remove()
         if self._remove is not None:

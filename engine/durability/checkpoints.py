@@ -133,9 +133,15 @@ class Checkpoints:
             self._ticker.start()
 
     def _stored_checks(self) -> Iterable[Check]:
-        with self._writing, suppress(OSError):
+        """The wait is bounded: a writer can need the commit lock, under which a close waits for the scrub."""
+        if not self._writing.acquire(timeout=1):
+            return ()
+        try:
             return stored_checks(self._database.disk, self._log)
-        return ()
+        except OSError:
+            return ()
+        finally:
+            self._writing.release()
 
     def _tick(self) -> bool:
         if self._database.disk.failure is not None:
