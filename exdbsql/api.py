@@ -385,7 +385,7 @@ def join_cluster(
         peer_service=replication.sql_addresses,
         sequences=ReplicatedSequences(engine.sequences),
     )
-    node.watch_long_work(replication.log.expects_long, engine.commit_lock.locked)
+    node.watch_long_work(replication.log.expects_long, engine.commit_lock.locked, engine.supervisor)
     node.watch_storage(partial(storage_state, engine))
     if staged is not None:
         staged.load_own_rows(engine)

@@ -5,7 +5,8 @@ releases the GIL. A leader acts twice for each commit of another node, so its de
 its delay and reports it, and a delayed leader transfers to a member that is not delayed. If all nodes are delayed, the
 leader stays. No samples are taken while the local application commits, because they would measure those commits. To
 prevent flapping, the leader must be delayed for :data:`WINDOWS` consecutive windows, the successor must be much less
-delayed, and a node transfers at most once in :data:`REST_S`.
+delayed, and a node transfers at most once in :data:`REST_S`. A large commit delays the nodes in turn, so it causes no
+transfer.
 
 **Reachability.** If the link between the leader and one of two followers fails, that follower has a quorum of
 connections but can neither commit nor win an election. With the third node as leader, all can commit.
@@ -142,7 +143,7 @@ class ContentionTransfer:
         for node_id in runtime.connected():
             runtime.send_control(node_id, [GIL_CONTENTION, self.contention.percent])
         status = runtime.status
-        if status.role != "leader" or not status.ready:
+        if status.role != "leader" or not status.ready or runtime.replica.core.health.pause_ms:
             return
         others = status.present - {runtime.node_id}
         voters = [(m.node_id, m.rank) for m in status.members if m.node_id in others and m.rank]

@@ -56,6 +56,7 @@ from exdbsql.cluster.threads.request_queue import Request, Submission
 from exdbsql.cluster.threads.waits import Wait, cancelled
 from exdbsql.cluster.transport.wire import FRAME_LIMIT
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.supervisor import PROCESS, Supervisor
 from exdbsql.schema.errors import (
     ClusterError,
     ClusterStoppedError,
@@ -208,13 +209,17 @@ class ClusterNode:
         finally:
             self._trace_if_told()
 
-    def watch_long_work(self, expects_long: Callable[[], bool], is_locked: Callable[[], bool]) -> None:
+    def watch_long_work(
+        self, expects_long: Callable[[], bool], is_locked: Callable[[], bool], supervisor: Supervisor = PROCESS
+    ) -> None:
         """Keep sending heartbeats while the state machine works, also if the loop serves no clients.
 
         Args:
             expects_long: tells whether a command, or another holder of the state machine's lock, may take long.
             is_locked: tells whether that lock is held.
+            supervisor: starts the threads for that work.
         """
+        self._machine.strand.supervisor = supervisor
         self._machine.strand.expects_long, self._machine.is_locked = expects_long, is_locked
 
     def watch_storage(self, storage_state: Callable[[], str]) -> None:

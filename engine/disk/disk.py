@@ -36,7 +36,7 @@ from exdbsql.engine.disk.scrub import FIRST_PASS_S, Scrub
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.base.shortages import awaiting_descriptors
-from exdbsql.schema.base.supervisor import Task
+from exdbsql.schema.base.supervisor import PROCESS, Supervisor, Task
 from exdbsql.schema.sqlstate import INSUFFICIENT_RESOURCES, IO_ERROR
 
 T = TypeVar("T")
@@ -70,7 +70,9 @@ class Disk:
         compactions: counts the compactions of deleted data.
     """
 
-    def __init__(self, folder: Path | None = None, memory_bytes: int = DEFAULT_MEMORY) -> None:
+    def __init__(
+        self, folder: Path | None = None, memory_bytes: int = DEFAULT_MEMORY, supervisor: Supervisor = PROCESS
+    ) -> None:
         self.folder, self.memory_bytes = folder, memory_bytes
         self.is_open = self.is_applying = self.is_closing = False
         self.work_s = 0.0
@@ -89,9 +91,10 @@ class Disk:
         self._usage: dict[int, Usage] = {}
         self._dropped: deque[Usage] = deque()
         self._cursors: weakref.WeakSet[Cursor] = weakref.WeakSet()
-        self._tickers = [Ticker("flushes", self._resume), Ticker("exdbsql-compaction", self.free_space)]
+        self._tickers = [Ticker("flushes", self._resume, supervisor), Ticker("compaction", self.free_space, supervisor)]
         self.scrub, self._renewal = Scrub(), Renewal()
-        self.scrubbing, self._renewing = Task("scrub", self._scrub), Ticker("renewal", self._renew)
+        self.scrubbing = Task("scrub", self._scrub, supervisor)
+        self._renewing = Ticker("renewal", self._renew, supervisor)
         self._removals: dict[weakref.ref[Rocks], Callable[[], object]] = {}
         self._remove: weakref.finalize[..., Disk] | None = None
         self._close_at_exit = partial(_close, weakref.ref(self))

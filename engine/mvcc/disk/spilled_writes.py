@@ -145,6 +145,9 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
 
     def batches(self) -> Iterator[dict[Key, Row | None]]:
         """Yield all writes in batches of bounded rows and bytes."""
+        if len(self) == len(self._last) == 1:  # A row that spills alone is large, and a commit makes several passes.
+            yield dict(self._last)
+            return
         for _, datas in self.rows.batches():
             yield self._decoded(datas)
         for _, datas in self.deleted.batches() if self.deletions else ():
