@@ -8,6 +8,7 @@
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
+from math import inf
 from operator import methodcaller
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -22,7 +23,8 @@ from exdbsql.engine.disk.manifest import write_manifest
 from exdbsql.engine.disk.saved_files import link_file, restore_files
 from exdbsql.engine.disk.write_buffers import WriteBuffers
 from exdbsql.schema.base.locks import new_lock, new_reentrant_lock
-from exdbsql.schema.sqlstate import DATA_CORRUPTED
+from exdbsql.schema.base.shortages import file_sqlstate
+from exdbsql.schema.sqlstate import DATA_CORRUPTED, DISK_FULL
 
 if HAS_ROCKSDB:
     import rocksdict
@@ -311,7 +313,9 @@ class Rocks:
             with self._saving:
                 self._database.write(batch, self._writing)
         except Exception as problem:  # noqa: BLE001  # as in `Cursor.read`
-            if "Write stall" not in str(problem):
+            # If its manifest did not fit, RocksDB refuses writes until it finds free space again.
+            awaits_space = file_sqlstate(problem) == DISK_FULL and self.patience_s() == inf
+            if "Write stall" not in str(problem) and not awaits_space:
                 raise self.error(problem) from None
             self._delayed_since = self._delayed_since or monotonic()
             if monotonic() > self._delayed_since + self.patience_s() and self.figure("background-errors"):

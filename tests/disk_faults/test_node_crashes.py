@@ -1,5 +1,7 @@
 """Power cuts and I/O errors at every file operation of cluster nodes."""
 
+import errno
+import itertools
 from contextlib import closing, contextmanager
 from functools import partial
 from random import Random
@@ -14,7 +16,7 @@ from exdbsql.backup.trial_recovery import recover_node
 from exdbsql.cluster.core.ready import Marker
 from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.replica.membership_file import MembershipFile
-from exdbsql.engine.log.wal import LogReader
+from exdbsql.engine.log.wal import CheckpointFile, LogReader, WriteAheadLog, io_error
 from exdbsql.replication.discarded_rows import write_script
 from exdbsql.replication.node_storage import NodeStorage
 from waiting import eventually
@@ -145,6 +147,38 @@ def test_an_omitted_sync_is_detected(tmp_path, site):
     checker, points = record_node(tmp_path, site)
     with pytest.raises(AssertionError, match="power cut"):
         checker.check([point for point in points if point.call == "promise"])
+
+
+@pytest.mark.timeout(600)
+def test_saves_that_lack_space_are_repeated(tmp_path, monkeypatch, caplog):
+    append, finish, saves, snapshots = WriteAheadLog.append, CheckpointFile.finish, itertools.count(), itertools.count()
+    full = partial(io_error, tmp_path, OSError(errno.ENOSPC, "No space left on device"))
+
+    def appending(log, record, can_wait=False):
+        if can_wait and log.folder.name == "node-0" and next(saves) % 3 == 0:
+            raise full()
+        append(log, record, can_wait)
+
+    def writing(storage, place, write=NodeStorage._write_whole):
+        if storage._node_id == 0 and next(snapshots) % 2 == 0:
+            refused.append(storage._log)
+        write(storage, place)
+
+    def finishing(file):
+        if file._owner in refused:
+            refused.clear()
+            raise full()
+        finish(file)
+
+    refused = []
+    with monkeypatch.context() as patched:
+        patched.setattr(WriteAheadLog, "append", appending)
+        patched.setattr(NodeStorage, "_write_whole", writing)
+        patched.setattr(CheckpointFile, "finish", finishing)
+        checker, points = record_node(tmp_path)
+    assert next(snapshots) >= 2
+    assert caplog.text.count("node 0 waits until it can write") > 3
+    checker.check([point for point in points if point.call == "promise"][::-3])
 
 
 def restart(root, ranks):
