@@ -30,6 +30,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.replication.cluster_seed import ClusterSeed
+from exdbsql.replication.damaged_start import has_other_voters
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.replication.joining import packed_definitions
 from exdbsql.replication.logged_sequences import ReplicatedSequences
@@ -43,6 +44,7 @@ from exdbsql.schema.errors import (
     InternalError,
     InvalidParameterError,
     NotSupportedError,
+    OperationalError,
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import StorageOption, TableKind
@@ -299,15 +301,23 @@ def open_durable(
         return _opened_with(dictionary, Database(dbname, alone.engine, storage=alone))
     dictionary = canonical(dictionary)
     cluster_seed = None if seed is None else ClusterSeed(seed, dictionary)
-    storage = NodeStorage(
-        folder / f"node-{params.nodeId}", params.nodeId, dictionary, limit, debug, seed, settings=settings
-    )
-    try:
-        replication = join_cluster(storage.engine, params, folder, storage, cluster_seed, **options)
-        return _opened_with(dictionary, Database(dbname, storage.engine, replication, storage))
-    except BaseException:
-        storage.close()
-        raise
+    node_id, checks_tables = params.nodeId, False
+    may_repair = has_other_voters(folder, node_id)
+    while True:
+        storage = NodeStorage(
+            folder / f"node-{node_id}", node_id, dictionary, limit, debug, seed, None, settings, may_repair
+        )
+        storage.damage.checks_tables = checks_tables
+        try:
+            replication = join_cluster(storage.engine, params, folder, storage, cluster_seed, **options)
+            return _opened_with(dictionary, Database(dbname, storage.engine, replication, storage))
+        except BaseException as problem:
+            storage.close()
+            if checks_tables or not (
+                may_repair and storage.engine.disk.damage and isinstance(problem, OperationalError)
+            ):
+                raise
+        checks_tables = True  # the replay may have met the damage in a node-local table
 
 
 def _opened_with(schema: Dictionary, database: Database) -> Database:
@@ -363,6 +373,7 @@ def join_cluster(
         hub_only=params.hub_only,
         **options,
     )
+    engine.may_repair = True
     replication.save_rows_in(folder, {at for at, one in enumerate(params.nodes) if one.qrank})
 
     def synchronised() -> None:

@@ -173,7 +173,8 @@ class Follower:
         if m.log_index <= c.commit and own_term not in (None, m.index_term):
             self._halt(m.log_index, own_term, m.index_term)
             return
-        if not c.repair.takes(m.log_index) and (m.log_index <= c.commit or own_term == m.index_term):
+        is_repair = c.repair.takes(m.log_index)
+        if not is_repair and (m.log_index <= c.commit or own_term == m.index_term):
             c.commit_to(m.log_index)
             self._snapshot_reply(sender, m, TAKEN)
             return
@@ -184,8 +185,12 @@ class Follower:
         try:
             self._take_piece(sender, m)
         except (Error, ValueError) as error:
+            text = f"could not install the snapshot at index {m.log_index}: {error}"
+            if is_repair and self.incoming is not None:  # the state is untouched
+                c.repair.postpone(text)
+            else:
+                c.events.append(Refused("snapshot", text))
             self.incoming = None
-            c.events.append(Refused("snapshot", f"could not install the snapshot at index {m.log_index}: {error}"))
             self._snapshot_reply(sender, m, REFUSED)
 
     def _take_piece(self, sender: int, m: SnapshotChunk) -> None:

@@ -190,6 +190,12 @@ class Repaired(NamedTuple):
     log_index: int
 
 
+class RepairPostponed(NamedTuple):
+    """R20: a damaged node could not store a snapshot."""
+
+    reason: str
+
+
 class Stopped(NamedTuple):
     """All active nodes have asked to stop, and everyone here has heard of it: the host may close everything."""
 
@@ -212,6 +218,7 @@ Event = (
     | HealthChanged
     | Blocked
     | Repaired
+    | RepairPostponed
     | Stopped
     | Left
 )

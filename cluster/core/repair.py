@@ -17,7 +17,7 @@ from exdbsql.cluster.core.health_states import DAMAGED
 from exdbsql.cluster.core.messages import SnapshotRequest
 from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER
 from exdbsql.cluster.core.progress import Progress
-from exdbsql.cluster.core.ready import Blocked, Repaired
+from exdbsql.cluster.core.ready import Blocked, Repaired, RepairPostponed
 from exdbsql.schema.errors import Error
 
 if TYPE_CHECKING:
@@ -31,6 +31,9 @@ HAND_OVER_ELECTIONS: Final = 7
 
 ATTEMPTS: Final = 3
 """A node that stays damaged after so many snapshots asks for another only if it is blocked."""
+
+MOST_DOUBLINGS: Final = 11
+"""The delay between the attempts of a blocked node grows to about ten minutes."""
 
 LOG_FACTOR: Final = 4
 """The log of a follower that does not apply it may grow to so many times its bounds."""
@@ -57,7 +60,7 @@ class Repair:
         self.needed = 0
         self.transfers: dict[int, Progress] = {}
         self._attempts = 0
-        self._repaired_at = self._ask_at = self._paused_until = self._sends_from = self._hand_over_at = 0
+        self._attempted_at = self._ask_at = self._paused_until = self._sends_from = self._hand_over_at = 0
 
     def tick(self) -> None:
         """Ask for a snapshot, or keep the transfers going."""
@@ -113,9 +116,14 @@ class Repair:
         """Note that a snapshot has replaced the state."""
         c = self.core
         if self.needed or c.health.storage == DAMAGED:
-            self._attempts, self._repaired_at = self._attempts + 1, c.now
+            self._attempts, self._attempted_at = self._attempts + 1, c.now
             c.events.append(Repaired(index))
         self.needed = self._paused_until = self._sends_from = 0
+
+    def postpone(self, reason: str) -> None:
+        """Try again later, because the chunks could not be stored."""
+        self._attempts, self._attempted_at, self._paused_until = self._attempts + 1, self.core.now, 0
+        self.core.events.append(RepairPostponed(reason))
 
     def _least_index(self) -> int:
         return max(self.needed, self.core.applied, 1)
@@ -129,7 +137,7 @@ class Repair:
         if not self.needed and (c.health.storage != DAMAGED or self._attempts >= ATTEMPTS):
             return False
         delay_ms = c.config.election_ms if self.needed else c.config.resume_ms
-        return c.now >= self._repaired_at + delay_ms * ((1 << self._attempts) - 1)
+        return c.now >= self._attempted_at + delay_ms * ((1 << min(self._attempts, MOST_DOUBLINGS)) - 1)
 
     # The leader
 

@@ -181,6 +181,13 @@ class ClusterNode:
         """
         self._attachment.begin_anew(before_replacing)
 
+    def await_repair(self, index: int, error: Error) -> None:
+        """Before `listen()`, require a snapshot at or after `index` (R20). Raises `error` if no member can send one."""
+        replica = self._runtime.replica
+        if not replica.core.repair.is_possible():
+            raise error
+        replica.applier.block(max(index, replica.core.commit, 1), error.message)
+
     # ---- the listener ----
 
     def listen(self) -> None:

@@ -530,6 +530,8 @@ class Runtime:
                 log.warning("node %d is repaired from the snapshot of log position %d", self.node_id, index)
                 for node_id in self.connected():  # their shipments may omit rows that this node has lost
                     self.coordinator.peer_lost(node_id)
+            case core_ready.RepairPostponed(reason):
+                log.error("node %d cannot repair itself yet: %s", self.node_id, reason)
             case core_ready.Stopped():
                 self.finish()
             case core_ready.Left():

@@ -1,5 +1,7 @@
 """Turns the failures of RocksDB into SQL errors."""
 
+from typing import TypeGuard
+
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.shortages import file_sqlstate
 from exdbsql.schema.errors import OperationalError
@@ -11,6 +13,11 @@ class DiskError(OperationalError):
     def again(self) -> "DiskError":
         """Return a copy to raise, because a stored error would collect tracebacks."""
         return DiskError(self.message, sqlstate=self.sqlstate, hint=self.hint)
+
+
+def is_damage(problem: BaseException) -> TypeGuard[DiskError]:
+    """Whether an exception reports a damaged or missing table file."""
+    return isinstance(problem, DiskError) and problem.sqlstate == sqlstate.DATA_CORRUPTED
 
 
 def disk_error(problem: Exception, subject: str = "") -> Exception:

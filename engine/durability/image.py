@@ -142,8 +142,10 @@ def _all_rows(transaction: Transaction, stores: Iterable[TableStore], by_column:
     yield from chain.from_iterable(pinned)
 
 
-def load(database: "Database", chunks: Iterable[bytes]) -> None:
+def load(database: "Database", chunks: Iterable[bytes], may_lack: Callable[[int], bool] = lambda rows: False) -> None:
     """Load an image into an unused database that has none of its rows. Reading stops at the end of the image.
+
+    There, `may_lack` gets the number of missing rows.
 
     Raises:
         OperationalError: XX001, the chunks are no image.
@@ -157,7 +159,7 @@ def load(database: "Database", chunks: Iterable[bytes]) -> None:
             if kind != "rows":
                 gathering.publish()
             if kind == "end":
-                if count != parts[0]:
+                if not may_lack(parts[0] - count) and count != parts[0]:
                     raise ValueError(f"it has {count} rows instead of {parts[0]}")
                 return
             if kind == "rows":

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from exdbsql.engine.log import wal
-from exdbsql.engine.log.wal import _AHEAD, _FRAME, _HEADER, _MARK, _is_whole, _length_of
+from exdbsql.engine.log.wal import _AHEAD, _FRAME, _HEADER, _MARK, _end_of_damage, _record_at
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
@@ -53,24 +53,6 @@ def stretches(path: Path) -> Iterator[Stretch]:
                 found = Stretch(start, end, record, record is not None)
             yield found
             start = found.end
-
-
-def _record_at(data: mmap, start: int) -> bytes | None:
-    frame, behind = data[start : start + _AHEAD], start + _AHEAD
-    if 0 <= (length := _length_of(frame)) <= len(data) - behind and _is_whole(frame, data[behind : behind + length]):
-        return data[behind : behind + length]
-    return None
-
-
-def _end_of_damage(data: mmap, start: int) -> int:
-    """The stated length counts if it is plausible, because a value in the record may look like another record."""
-    end = start + _AHEAD + _length_of(_MARK + data[start + len(_MARK) : start + _AHEAD])
-    if end == len(data) or data[end : end + len(_MARK)] == _MARK:
-        return end
-    while (start := data.find(_MARK, start + 1)) >= 0:
-        if _record_at(data, start) is not None:
-            return start
-    return len(data)
 
 
 def _corrected(framed: bytearray) -> bytes | None:

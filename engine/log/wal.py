@@ -38,6 +38,7 @@ import shutil
 import sys
 import zlib
 from collections.abc import Callable, Generator, Iterator
+from mmap import ACCESS_READ, mmap
 from pathlib import Path
 from struct import Struct
 from time import monotonic
@@ -64,6 +65,8 @@ _WITH_TABLE_FILES: Final = {FORMAT: 4, NODE_FORMAT: 5}
 """The format of a checkpoint that has table files. Its first record is their inventory."""
 REFUSED_WRITE_S: Final = 10.0
 """How long a refused write counts as a failure. It expires, because a database that is not ready gets no writes."""
+GAP: Final = b""
+"""Stands for a damaged record that a reader skips. Two in a row stand for any number."""
 _HEADER: Final = Struct(">8sI")
 _FRAME: Final = Struct(">4sIQ")
 """Before a record: a mark to find it by behind a damage, its length, and up to where its segment had been synced when it was written."""
@@ -117,6 +120,7 @@ class WriteAheadLog:
         unfinished_bytes: those in the checkpoint that is being written.
         make_room: see :meth:`exdbsql.engine.disk.reserve.Reserve.release`.
         table_files: the folder and the inventory of that checkpoint, or None. Its first record must have been read.
+        on_gap: if set, a damaged record is read as `GAP`, and this function gets its file and a description.
     """
 
     def __init__(self, folder: Path, format_version: int = FORMAT, *, is_restoring: bool = False) -> None:
@@ -136,6 +140,7 @@ class WriteAheadLog:
         self.size = self.checkpoint_size = self.unfinished_bytes = 0
         self.make_room: Callable[[int, bool], bool] = lambda size, can_wait: False
         self.table_files: tuple[Path, bytes] | None = None
+        self.on_gap: Callable[[Path, str], None] | None = None
         self._number = self._number_read = 0
         if not is_restoring:
             refuse_unfinished_restore(folder)
@@ -204,8 +209,8 @@ class WriteAheadLog:
         is_inventory = found == _WITH_TABLE_FILES.get(self.format_version)
         for record, end in _records(path, found if is_inventory else self.format_version):
             if record is None:
-                raise self._damaged(path, f"the record at byte {end} is corrupt")
-            if is_inventory:
+                yield self._gap(path, end, is_needed=is_inventory)
+            elif is_inventory:
                 self.table_files, is_inventory = (path.with_suffix(_TABLES), record), False
             else:
                 yield record
@@ -221,10 +226,11 @@ class WriteAheadLog:
             for record, end in _records(path, self.format_version):
                 if record is not None:
                     yield record
-                elif number == newest and not _was_synced(path, end):
-                    self._on_torn_write(path, end)
+                elif number < newest or (self.on_gap and end and (number, end) < synced) or _was_synced(path, end):
+                    yield self._gap(path, end)
                 else:
-                    raise self._damaged(path, f"the record at byte {end} is corrupt")
+                    self._on_torn_write(path, end)
+                    break
             self.size += path.stat().st_size
         if (newest, end) < synced:
             reached = f"byte {synced[1]} of {self._path(synced[0], _SEGMENT).name}"
@@ -241,6 +247,13 @@ class WriteAheadLog:
             *((path, self.format_version, path.stat().st_size) for path in earlier),
             (self._path(self._number, _SEGMENT), self.format_version, self._length),
         ]
+
+    def _gap(self, path: Path, place: int, *, is_needed: bool = False) -> bytes:
+        error = self._damaged(path, f"the record at byte {place} is corrupt")
+        if self.on_gap is None or is_needed or not place:
+            raise error
+        self.on_gap(path, error.message)
+        return GAP
 
     def incomplete_checkpoint(self) -> OperationalError:
         """The error for a checkpoint that has lost whole records at its end."""
@@ -739,9 +752,7 @@ def _format_of(path: Path) -> int:
 
 
 def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
-    """The records of a file, each with where it ends; (None, where it begins) for the first that is not whole, and
-    no more.
-    """
+    """Yield the records of a file with their ends. Damage gives None and its start, once or twice as for `GAP`."""
     try:
         with path.open("rb") as file:
             head = file.read(_HEADER.size)
@@ -766,11 +777,34 @@ def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
                 record = file.read(length) if 0 <= length <= size - place - _AHEAD else b""
                 if len(record) != length or not _is_whole(frame, record):
                     yield None, place
-                    return
+                    with mmap(file.fileno(), 0, access=ACCESS_READ) as data:
+                        following = _end_of_damage(data, place)
+                    if following != place + _AHEAD + length:
+                        yield None, place
+                    place = file.seek(following)
+                    continue
                 place += _AHEAD + length
                 yield record, place
     except OSError as problem:
         raise io_error(path, problem) from problem
+
+
+def _record_at(data: mmap, start: int) -> bytes | None:
+    frame, behind = data[start : start + _AHEAD], start + _AHEAD
+    if 0 <= (length := _length_of(frame)) <= len(data) - behind and _is_whole(frame, data[behind : behind + length]):
+        return data[behind : behind + length]
+    return None
+
+
+def _end_of_damage(data: mmap, start: int) -> int:
+    """The stated length counts if it is plausible, because a value in the record may look like another record."""
+    end = start + _AHEAD + _length_of(_MARK + data[start + len(_MARK) : start + _AHEAD])
+    if end == len(data) or data[end : end + len(_MARK)] == _MARK:
+        return end
+    while (start := data.find(_MARK, start + 1)) >= 0:
+        if _record_at(data, start) is not None:
+            return start
+    return len(data)
 
 
 def _length_of(frame: bytes) -> int:

@@ -119,7 +119,8 @@ class ReceivedTables:
         """Publish the rows and other changes as one version. The caller has the commit lock and adopts the dictionary."""
         database = self._database
         for store in database.tables_by_id.values():
-            if store.kind is not TableKind.REPLICATED or not (store.count() or store.definition.id in self._tables):
+            is_used = store.count() or (store.is_on_disk and database.disk.damage)  # deleted rows can be damaged
+            if store.kind is not TableKind.REPLICATED or not (is_used or store.definition.id in self._tables):
                 continue
             received = self._table(store.definition.id)
             if store.is_on_disk or received.staged is not None:

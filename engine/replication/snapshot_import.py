@@ -44,9 +44,10 @@ class SnapshotImport:
     Attributes:
         has_begun, is_complete: whether the first and the last chunk have been read.
         position: the snapshot's log position, which is 0 for the initial state.
+        dictionary: its definitions.
     """
 
-    _dictionary: Dictionary
+    dictionary: Dictionary
     _tables: ReceivedTables
 
     def __init__(self, database: "EngineState") -> None:
@@ -97,13 +98,13 @@ class SnapshotImport:
     def _read_head(self, format_version: int, position: int, dictionary: Any) -> None:
         if format_version != FORMAT:
             raise ProtocolError(f"the snapshot has format {format_version}, this version reads {FORMAT}")
-        self.position, self._dictionary = int(position), dictionary_from_wire(dictionary)
-        self._tables = ReceivedTables(self._database, self._dictionary)
+        self.position, self.dictionary = int(position), dictionary_from_wire(dictionary)
+        self._tables = ReceivedTables(self._database, self.dictionary)
         self.has_begun = True
 
     def _read_history(self, entries: Iterable[Any]) -> None:
         for position, origin, table_id, keys in entries:
-            table = SYSTEM_TABLES.get(table_id) or self._dictionary.table_by_id(table_id)
+            table = SYSTEM_TABLES.get(table_id) or self.dictionary.table_by_id(table_id)
             if table is None or type(position) is not int or type(origin) is not int:
                 raise ProtocolError(
                     f"the snapshot has certification history for a table {table_id!r:.40} that its dictionary lacks"
@@ -128,7 +129,7 @@ class SnapshotImport:
         self.require_complete()
         database = self._database
         with database.commit_lock, halting(database, DiskError):  # `adopt` can refuse before it changes a table.
-            dictionary = with_own_column_ids(database.dictionary, self._dictionary)
+            dictionary = with_own_column_ids(database.dictionary, self.dictionary)
             adopt(database, dictionary, rows=lambda: self._publish_rows(committed))
             database.state_replaced_at = database.head[0]
             database.sequences.replace(self._sequences, self._sequence_versions)

@@ -4,23 +4,30 @@
    (:mod:`exdbsql.engine.disk.reserve`) or only removes data.
 2. If a logged commit cannot be applied for any reason, the database halts. Its version is never published, so open
    snapshots stay right. The log has the commit, and the next start applies it.
+3. If damage interrupts an entry of the replicated log, only the entry's replicated tables on disk become unreadable.
 """
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.log.unapplied import SALVAGE_HINT, describe
+from exdbsql.engine.mvcc.disk.damaged_stores import make_unreadable
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.version_vectors import StoreDots
 from exdbsql.engine.placement.sizes import added_bytes
+from exdbsql.engine.txn.commits import Changes
+from exdbsql.engine.txn.interruption import finish_publication
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.system_tables import LARGE_OBJECT_PAGES, LARGE_OBJECTS, SYSTEM_TABLES
+from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import DATA_CORRUPTED, INTERNAL_ERROR, IO_ERROR
 
 if TYPE_CHECKING:
@@ -71,6 +78,21 @@ def _needed_bytes(store: TableStore, writes: Writes) -> int:
     if type(writes) is SpilledWrites:  # an empty table takes over their files
         return writes.size if store.count() else 0
     return 2 * added_bytes(store, writes) if len(writes) > _FEW_ROWS else 0  # for the log and the table
+
+
+def publish_around_damage(
+    database: "EngineState", position: int, changes: Changes, dots: Sequence[StoreDots], damage: DiskError
+) -> None:
+    """Apply rule 3 under the commit lock. The entry's node-local rows are published, because no snapshot has them."""
+    version, sound = database.head[0] + 1, []
+    database.unreadable = damage.again()
+    with halting(database):
+        for store, writes in changes:
+            if isinstance(store, DiskStore) and store.kind is REPLICATED:
+                make_unreadable(store, version, damage)
+            else:
+                sound.append((store, writes))
+        finish_publication(database, version, position, sound, dots)
 
 
 def halt(database: "EngineState", cause: Exception) -> DiskError:

@@ -13,7 +13,7 @@ from weakref import ref
 
 from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.disk.errors import DiskError, is_damage
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
 from exdbsql.engine.mvcc.disk.bulk_commit import apply_spilled
@@ -32,7 +32,7 @@ from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
-from exdbsql.engine.txn.disk_faults import halt, halting
+from exdbsql.engine.txn.disk_faults import halt, halting, publish_around_damage
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.idle_snapshots import IdleSnapshots
@@ -88,6 +88,8 @@ class EngineState:
         memory_used: estimated row bytes, counted only if there is a limit.
         disk: the files of the tables that are on disk.
         failure: why the database has halted (:mod:`.disk_faults`), or None.
+        may_repair: whether a snapshot from another node can replace damaged replicated tables.
+        unreadable: why the replicated tables wait for such a snapshot, or None.
         supervisor: starts the background threads.
         placement: moves tables between memory and disk.
         installing: the tables into which a large exchange is being installed.
@@ -172,6 +174,8 @@ class EngineState:
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
         self.before_ddl: Callable[[], bool] | None = None
         self.failure: DiskError | None = None
+        self.unreadable: DiskError | None = None
+        self.may_repair = self.is_suspended = False
         self._closed = False
         self.origin = node_id
         self.clock_us: Callable[[], int] = wall_clock_us
@@ -196,7 +200,8 @@ class EngineState:
             NotSupportedError: the isolation level is none of "read committed", "repeatable read", "serializable".
         """
         if self._closed:
-            raise InterfaceError("the database is closed") if self.failure is None else self.failure.again()
+            reason = self.unreadable if self.is_suspended else self.failure
+            raise InterfaceError("the database is closed") if reason is None else reason.again()
         if isolation in _SNAPSHOT_LEVELS:
             transaction = Transaction(self, read_only, isolation, is_plain=True)
         elif isolation == SERIALIZABLE:
@@ -217,8 +222,18 @@ class EngineState:
 
     def close(self) -> None:
         """Refuse new transactions; those that are open may end."""
-        self._closed = True
+        self._closed, self.is_suspended = True, False
         self.placement.close()
+
+    def suspend(self) -> None:
+        """Refuse new transactions with `unreadable`, until `repaired` is called."""
+        self._closed = self.is_suspended = True
+
+    def repaired(self) -> None:
+        """Note that a snapshot has replaced the replicated tables."""
+        if self.is_suspended:
+            self._closed = self.is_suspended = False
+        self.unreadable = None
 
     @property
     def applied_position(self) -> int:
@@ -303,6 +318,9 @@ class EngineState:
             self.head = (version, position)
         except BaseException as problem:
             if is_written or self.redo is None:
+                if self.may_repair and is_damage(problem) and position > self.head[1]:
+                    publish_around_damage(self, position, changes, dots, problem)
+                    return
                 if isinstance(problem, DiskError):
                     raise halt(self, problem) from None
                 with halting(self):

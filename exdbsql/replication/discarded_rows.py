@@ -180,6 +180,13 @@ def write_script(folder: Path, what: str, statements: Iterable[str], tables: str
     return path
 
 
+def report_losses(folder: Path, losses: list[str]) -> None:
+    """Log the node-local data that damage has destroyed, and list it in a script, which the node's status shows."""
+    comments = [f"-- {line}" for loss in losses for line in loss.splitlines()]
+    path = write_script(folder, "damaged rows", comments, "LOCAL and DISTRIBUTED tables")
+    log.error("%s; GATHER restores the DISTRIBUTED rows that other nodes have; see %s", "; ".join(losses), path)
+
+
 def timestamp() -> str:
     """The present time in UTC, for the name of a script."""
     return time.strftime("%Y-%m-%dT%H%M%S", time.gmtime())

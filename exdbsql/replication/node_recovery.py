@@ -15,16 +15,19 @@ from exdbsql.cluster.core.ready import Save, Saved, SnapshotData
 from exdbsql.cluster.replica.disk import replay
 from exdbsql.cluster.replica.file_spool import FileSpool
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.durability.image import load
+from exdbsql.engine.ddl.definitions import adopt
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.durability.logged_parts import LoggedParts, Parts
 from exdbsql.engine.durability.progress import CHECKING, LOADING, READING, REPLAYING, RecoveryProgress
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import Redo, read
 from exdbsql.engine.log.unapplied import cannot_apply
-from exdbsql.engine.log.wal import LogReader, WriteAheadLog
+from exdbsql.engine.log.wal import GAP, LogReader, WriteAheadLog
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.pieces import read_slices
+from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.replication.damaged_start import DamagedStart
 from exdbsql.replication.in_doubt_reads import restore_reads
 from exdbsql.replication.local_changes import LocalChange
 from exdbsql.replication.node_records import (
@@ -69,6 +72,7 @@ class NodeRecovery:
     Attributes:
         schema, base, is_alone, has_detached_changes: the head of the checkpoint. The replay updates the last one.
         first_index, last_index: the first saved entry, and the last one that is known to be committed.
+        damage: what a member that may repair itself has found damaged.
         replication: receives the in-doubt commits. It must be set before the replay.
         before_record: called before each entry and local record, with the numbers of the applied ones and of all.
     """
@@ -83,6 +87,9 @@ class NodeRecovery:
         self.is_alone = self.has_detached_changes = False
         self.first_index, self.last_index = 1, 0
         self.before_record: Callable[[int, int], None] = lambda done, total: None
+        self.damage = DamagedStart(engine)
+        self._gap: tuple[int, int] | None = None  # the number and the position of the local records before it
+        self._head_piece = b""
         self._log = log
         self._engine = engine
         self._temporary_folder = temporary_folder
@@ -96,6 +103,8 @@ class NodeRecovery:
         records = self._log.checkpoint()
         if (head := next(records, None)) is None:
             raise self._log.incomplete_checkpoint()
+        if head == GAP:
+            raise self.damage.refusal("that record describes the node")
         _, self.schema, base, self.is_alone, self.has_detached_changes, *of_node = unpack(head)
         if of_node not in ([], [node_id]):  # formerly it did not say whose it is
             raise self._of_another_node(of_node[0], node_id)
@@ -105,10 +114,32 @@ class NodeRecovery:
             raise self._log.incomplete_checkpoint()
         saved = replay(snapshot, chain(save, self._saves()), partial(FileSpool, self._temporary_folder))
         if saved is None or self.is_alone or not saved.cluster:
+            saved = None
+        if saved is None or not (saved.entries or saved.snapshot):
+            self._log.on_gap = None
+            if self.damage.reason:
+                raise self.damage.refusal("it has no readable log")
+        if saved is None:
             return None
         self.first_index = 1 if saved.snapshot is None else saved.snapshot.log_index + 1
-        self.last_index = max(saved.committed, self._own.position)  # an applied entry was committed
-        return saved
+        applied = self._own.position if self._gap is None else self._gap[1]
+        self.last_index = max(saved.committed, applied)  # an applied entry was committed
+        return saved._replace(has_lost_saves=self._gap is not None)
+
+    @property
+    def last_own_position(self) -> int:
+        """The highest log position that a node-local record follows."""
+        return self._own.position
+
+    def load_definitions(self) -> None:
+        """Install only the definitions of a checkpoint whose replicated state is damaged."""
+        if not self._head_piece:
+            raise self.damage.refusal("its definitions are lost")
+        engine, state = self._engine, SnapshotImport(self._engine)
+        state.add(self._head_piece)
+        with engine.commit_lock:
+            adopt(engine, state.dictionary)
+            engine.head = engine.head[0], state.position
 
     def discard_if_blank(self) -> bool:
         """Discard a checkpoint without rows, so that a node without a log can take a corrected start-up schema."""
@@ -137,6 +168,11 @@ class NodeRecovery:
         index, term, configuration = 0, 0, None
         save: list[Save] = []
         for packed in self.progress.follow(CHECKING, records, self._log.checkpoint_size):
+            if packed == GAP:
+                if configuration is None or save:
+                    raise self.damage.refusal("that record describes its log or a pending commit")
+                self.damage.lose_state()
+                continue
             kind, *parts = unpack(packed)
             if kind == "state":
                 index, term, configuration = parts[0], parts[1], configuration_from_wire(parts[2])
@@ -147,6 +183,10 @@ class NodeRecovery:
             elif kind != "piece":
                 self._image = chain([packed], records)
                 break
+            elif is_head(parts[0]):
+                self._head_piece = parts[0]
+        if self.damage.reason and not save:
+            raise self.damage.refusal("that record holds its vote")
         if configuration is None:
             return None, save
         again = map(unpack, self._log.checkpoint())
@@ -155,13 +195,14 @@ class NodeRecovery:
         return SnapshotData(index, term, configuration, pieces), save
 
     def _saves(self) -> Iterator[Save]:
-        """What was saved since; everything else goes to `_own`."""
+        """What was saved since; everything else goes to `_own`. Saves after a gap are unusable."""
         for packed in self.progress.follow(READING, self._log.records(), self._log_bytes):
-            record = read(packed)
-            if record[0] == "save":
-                yield read_save(record)
-            else:
+            if packed == GAP:
+                self._gap = self._gap or (self._own.total, self._own.position)
+            elif (record := read(packed))[0] != "save":
                 self._own.append(record[1], packed)
+            elif self._gap is None:
+                yield read_save(record)
 
     def loading(self, pieces: Iterator[bytes]) -> Iterator[bytes]:
         """Report the progress while a part of the checkpoint is loaded."""
@@ -171,7 +212,7 @@ class NodeRecovery:
         """Load the checkpoint's image of the tables. Return False if none is left to load."""
         chunks, self._image = self._image, None
         if chunks is not None:
-            load(self._engine, self.loading(chunks))
+            self.damage.load_image(self.loading(chunks))
             self._engine.disk.drop_unclaimed()
         return chunks is not None
 
@@ -184,13 +225,31 @@ class NodeRecovery:
             self.before_record(entries_done + own.taken, total)
             if (record := own.take_before(index)) is None:
                 return
+            follows_gap = self._gap is not None and own.taken > self._gap[0]
+            is_ahead = bool(follows_gap or self._engine.unreadable) and record[1] > self._engine.applied_position
             try:
+                if is_ahead:
+                    for token in self.damage.note_ahead(record, dict(self.replication.with_local_writes())):
+                        self.replication.drop(token)
+                if follows_gap:
+                    self.damage.check_after_gap(record)
                 if (joined := self._parts.join(record)) is not None:
                     self._play(joined)
             except Exception as problem:
+                if is_ahead and not isinstance(problem, DiskError):
+                    raise self.damage.refusal("node-local rows depend on DDL that it cannot apply") from problem
                 raise cannot_apply(f"node-local log record {own.taken} after the checkpoint", problem) from problem
             if own.taken == own.total:
                 self._parts.clear()
+
+    def finish(self) -> None:
+        """End the replay. A damaged node begins no transaction until it is repaired."""
+        self.progress.finish()
+        self._log.on_gap, self._head_piece = None, b""
+        if self.damage.reason or self._engine.unreadable:
+            if self._former_changes:
+                raise self.damage.refusal("it has changed replicated rows while it was detached")
+            self.damage.finish(dict(self.replication.with_local_writes()), has_log_gap=self._gap is not None)
 
     def _play(self, record: Sequence[Any]) -> None:
         kind, _, *parts = record

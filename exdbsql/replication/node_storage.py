@@ -28,6 +28,8 @@ from typing import Final
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved
 from exdbsql.cluster.threads.fibers import offload
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.definitions import adopt
+from exdbsql.engine.disk.errors import DiskError, is_damage
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import ALL, OWN
 from exdbsql.engine.durability.schema_check import schema_mismatch
@@ -35,6 +37,7 @@ from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog, is_left
+from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.replication.discarded_rows import save_replicated, write_script
@@ -77,6 +80,7 @@ class NodeStorage:
         is_alone: the node is detached, so its replicated tables follow no log.
         has_detached_changes: those tables have changes that no attach has resolved.
         is_cut_off: tells whether the outcome of an exchange may take too long for a checkpoint to wait.
+        damage: what the start has found damaged.
     """
 
     def __init__(
@@ -89,6 +93,7 @@ class NodeStorage:
         seed: Seed | None = None,
         reader: LogReader | None = None,
         settings: StorageSettings | None = None,
+        may_repair: bool = False,
     ) -> None:
         """Open the folder, or make it; `bind`, the cluster's node, and `start` have to follow.
 
@@ -99,6 +104,7 @@ class NodeStorage:
             memory_limit, debug, settings: as of the engine.
             seed: its rows of LOCAL tables are part of the first checkpoint of a new node.
             reader: reads an existing folder instead of opening it. `start` must not be called.
+            may_repair: the node is a member beside other voters, so it can start from damaged files.
 
         Raises:
             OperationalError: 55006, another process has it open; 55000, it is another node's; XX001, its files are damaged; 53100, 58030.
@@ -114,6 +120,8 @@ class NodeStorage:
         recovery = self._recovery = NodeRecovery(
             self._log, self.engine, folder if reader is None else Path(gettempdir())
         )
+        self.damage = recovery.damage
+        self._log.on_gap = self.damage.note if may_repair else None
         self._given_schema = schema
         self._is_schema_unchecked = False
         self.is_alone = self.has_detached_changes = self._is_replaced = False
@@ -133,7 +141,7 @@ class NodeStorage:
             self.is_alone, self.has_detached_changes = recovery.is_alone, recovery.has_detached_changes
             begins = is_new or (reader is None and not self.has_log and recovery.discard_if_blank())
             self.schema, self._base = (schema.to_sql(), schema) if begins else (recovery.schema, recovery.base)
-            open_disk(self.engine, self._log, self._base)
+            self._open_disk()
             if begins and seed is not None:
                 seed.load_rows(self.engine, OWN)
             self._checkpoints.follow()
@@ -149,7 +157,23 @@ class NodeStorage:
             self._log.close_files()
             raise
 
+    def _open_disk(self) -> None:
+        try:
+            open_disk(self.engine, self._log)
+        except DiskError as error:
+            if not (is_damage(error) and self._log.on_gap and self._log.table_files):
+                raise
+            self.damage.note(self._log.table_files[0], error.message)
+            self.damage.has_lost_files = True
+            self.damage.lose_state()
+        adopt(self.engine, self._base)
+
     # ---- what the disk holds ----
+
+    @property
+    def last_own_position(self) -> int:
+        """The highest log position that a recovered node-local record follows."""
+        return self._recovery.last_own_position
 
     @property
     def folder(self) -> Path:
@@ -163,7 +187,11 @@ class NodeStorage:
 
     def read(self) -> Saved | None:
         """Return the saved replicated log."""
-        return self._saved
+        if self._saved is None or self.engine.unreadable is None:
+            return self._saved
+        if self._saved.snapshot is not None:
+            with_room(self._recovery.load_definitions)
+        return self._saved._replace(has_lost_state=True)
 
     def _continue_log(self, saved: Saved) -> None:
         self._saved, self._keeps_log = saved._replace(committed=self._recovery.last_index), True
@@ -217,7 +245,7 @@ class NodeStorage:
                 hint="Start the node as a member, then call detach().",
             )
         self.play_before(1 << 63)
-        self._recovery.progress.finish()
+        self._recovery.finish()
         self.engine.exchange.log.staged.clear()
         mismatch = schema_mismatch(self.schema, self.engine.dictionary, self._given_schema, self._log.folder)
         if mismatch is not None:
@@ -230,7 +258,7 @@ class NodeStorage:
         self.engine.redo = self._redo
         if detached:
             self.engine.exchange.drop_kept()
-        else:
+        elif self.engine.unreadable is None:  # a damaged node ships no rows before its next checkpoint
             self._recovery.write_new_dots(self._redo)
             self._save_former_changes()
         self._checkpoints.start_thread()
@@ -403,7 +431,7 @@ class NodeStorage:
         """Whether a checkpoint is due."""
         if self._is_replaced:
             return not self._replication.keeps_rows
-        if self.is_alone or not self._checkpoints.is_due:
+        if self.is_alone or not self._checkpoints.is_due or self.engine.unreadable:
             return False
         exchange = self.engine.exchange
         return not exchange.delays_checkpoint or (exchange.only_awaits_outcomes and self.is_cut_off())
@@ -443,6 +471,8 @@ class NodeStorage:
 
     def erase(self) -> None:
         """Switch to detached storage after the node is removed from the member list."""
+        if self.engine.unreadable is not None:
+            raise self.engine.unreadable.again()
         if not self.is_alone:
             self._replication.save_kept_rows()  # the checkpoint replaces their only copy on disk
             self.has_detached_changes, self.is_alone = False, True

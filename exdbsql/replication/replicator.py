@@ -49,7 +49,7 @@ from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.replication import commit_ids, early_data, large_rows
 from exdbsql.replication.detachment import Detachment, KeptTables
-from exdbsql.replication.discarded_rows import DiscardedRows, saved_scripts
+from exdbsql.replication.discarded_rows import DiscardedRows, report_losses, saved_scripts
 from exdbsql.replication.in_doubt_reads import reads_to_wire
 from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
 from exdbsql.replication.logged_sequences import LoggedSequences
@@ -147,6 +147,7 @@ class Replication:
         self._recovery = InDoubtRecovery(engine, self._kept, self._prepared, storage)
         self.log = ReplicatedStateMachine(engine, node_id, self._prepared, self._kept, storage)
         self.log.bound_chunks(max_rows, max_bytes)
+        self.log.stop_serving = self.diverged
         self._stages = StageSender(self.log)
         self._relay = NotificationRelay(self.log)
         self.log.broker.relay = self._relay_notifications
@@ -185,8 +186,12 @@ class Replication:
             self._start_deadline = monotonic() + self._start_timeout_s
             self.storage.is_cut_off = lambda: not self.node.can_commit()
             self.log.starting = None
-            with self._engine.commit_lock:
-                review_tables(self._engine)
+            if self._engine.unreadable is not None:
+                self.diverged()
+                self.node.await_repair(self.storage.last_own_position, self._engine.unreadable)
+            else:
+                with self._engine.commit_lock:
+                    review_tables(self._engine)
             if self.storage.is_alone and not detached:
                 self.node.begin_anew(self._save_for_another)
         if detached:
@@ -203,6 +208,7 @@ class Replication:
 
         self._save_folder = self._kept.save_folder = folder
         self._kept.peers = receivers
+        self.log.report_losses = partial(report_losses, folder)
 
     def saved_scripts(self) -> tuple[str, ...]:
         """The names of the files with discarded rows in the node's `state_dir`."""
@@ -303,6 +309,8 @@ class Replication:
 
     def detach(self) -> None:
         """Leave without waiting for the others; nothing happens where that was done already."""
+        if self._engine.unreadable is not None:
+            raise self._engine.unreadable.again()
         self.node.detach()
         self._engine.exchange.drop_kept()  # where the node has not listened yet, nobody else does that
         if self._detachment is None:

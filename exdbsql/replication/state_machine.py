@@ -27,12 +27,14 @@ from functools import partial
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
+from exdbsql.cluster.core.repair import DamagedStateError
 from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.builds.builder import Builder, Builds
 from exdbsql.engine.compat import index_rules, text_ddl
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.disk.errors import is_damage
 from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.empty_stack import with_room
@@ -48,6 +50,7 @@ from exdbsql.replication.backup_marks import MARK, BackupMarks
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.incoming_state import IncomingState
 from exdbsql.replication.large_rows import ROW_PIECES, in_pieces
+from exdbsql.replication.lost_rows import rewrite_damaged
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.ranges.grants import SEQUENCE_RANGES
@@ -92,6 +95,8 @@ class ReplicatedStateMachine:
         own_stages: by stage id, the tokens of this process's unfinished commits.
         check_ranges: called after a change that may require new sequence ranges.
         watch_ids: called after a change that may have assigned transaction IDs.
+        stop_serving: called when damage has made the replicated tables unusable.
+        report_losses: receives the descriptions of node-local data that a repair gives up.
     """
 
     def __init__(
@@ -113,6 +118,9 @@ class ReplicatedStateMachine:
         self.own_stages: dict[bytes, bytes] = {}
         self.check_ranges: Callable[[], None] = lambda: None
         self.watch_ids: Callable[[], None] = lambda: None
+        self.stop_serving: Callable[[], None] = lambda: None
+        self.report_losses: Callable[[list[str]], None] = lambda losses: None
+        self._own_commit: tuple[bytes, PreparedCommit] | None = None
         self._incoming: WeakKeyDictionary[Stage, IncomingRows] = WeakKeyDictionary()
         self._engine = engine
         self._node_id = node_id
@@ -144,18 +152,41 @@ class ReplicatedStateMachine:
 
         Raises:
             OperationalError: this node cannot apply the entry, and must stop.
+            DamagedStateError: it needs a snapshot that includes the entry.
         """
         if self.starting is not None:
             self.starting.play_before(index)
-        disk = self._engine.disk
+        engine = self._engine
         try:
-            disk.is_applying = True
-            return self._apply(index, origin, command)
+            engine.disk.is_applying = True
+            outcome = self._apply(index, origin, command) if engine.unreadable is None else None
+            if engine.unreadable is not None:
+                raise engine.unreadable.again()
         except Exception as problem:
             self.has_failed = True
-            raise cannot_apply(f"log entry {index} from node {origin.node_id}", problem) from problem
+            error = cannot_apply(f"log entry {index} from node {origin.node_id}", problem)
+            if is_damage(problem) and engine.may_repair and engine.failure is None and self._keep_own_commit(index):
+                engine.unreadable = problem.again()
+                self.stop_serving()
+                raise DamagedStateError(error) from problem
+            raise error from problem
         finally:
-            disk.is_applying = False
+            self._own_commit, engine.disk.is_applying = None, False
+        return outcome
+
+    def _take_prepared(self, token: bytes) -> PreparedCommit | None:
+        prepared = self._prepared.pop(token, None)
+        self._own_commit = None if prepared is None else (token, prepared)
+        return prepared
+
+    def _keep_own_commit(self, index: int) -> bool:
+        """Let the snapshot settle the node-local part of a failed entry. Return False if only a restart can do that."""
+        if self._own_commit is None:
+            return True
+        token, prepared = self._own_commit
+        if prepared.is_open:
+            self._prepared[token] = prepared
+        return prepared.is_open or not prepared.local_changes or self._engine.applied_position == index
 
     def _apply(self, index: int, origin: Origin, command: bytes) -> object:
         if self._kept:
@@ -168,7 +199,7 @@ class ReplicatedStateMachine:
                 token = command[1:_HEAD_BYTES]
                 if token[0] >= commit_ids.BOUND and (late := self.named.refusal(token, origin.incarnation)) is not None:
                     return late
-                prepared = self._prepared.pop(token, None) if token in self._prepared else None
+                prepared = self._take_prepared(token) if token in self._prepared else None
                 if prepared is not None and prepared.is_in(command, _HEAD_BYTES):
                     write_set = prepared.write_set
                 else:
@@ -225,7 +256,7 @@ class ReplicatedStateMachine:
                     whole = early_data.put_together(parts, taken_back, WriteSet.from_bytes(data))
                 if (late := self.named.refusal(token, origin.incarnation)) is not None:
                     return late
-                prepared = self._prepared.pop(token, None)
+                prepared = self._take_prepared(token)
                 return self._noted(index, token, self._engine.apply_write_set(index, origin.node_id, whole, prepared))
             case [str(kind), bytes(name), int(node_id), int(incarnation), list(over)] if kind == CLOSE:
                 self.named.close(name, (node_id, incarnation), over)
@@ -336,7 +367,7 @@ class ReplicatedStateMachine:
     ) -> Error | None:
         if (late := self.named.refusal(token, origin.incarnation)) is not None:
             return late
-        return self._noted(index, token, with_room(partial(apply, self._prepared.pop(token, None))))
+        return self._noted(index, token, with_room(partial(apply, self._take_prepared(token))))
 
     @property
     def position(self) -> int:
@@ -388,8 +419,7 @@ class ReplicatedStateMachine:
             tables.install()
             self.starting.restored()
             return
-        if self._storage is not None:
-            self._storage.replaced()
+        self._prepare_node_local(tables.dictionary)
         if tables.position == 0 or tables.position < self._engine.applied_position:
             self._kept.set_aside()
         took_place = local_write_tokens.of_node(self._node_id)
@@ -398,6 +428,20 @@ class ReplicatedStateMachine:
         self.stages = state.stages
         self._parts, self.named, self._local_write_tokens = parts, named, local_write_tokens
         self._kept.after_snapshot()
+        self._engine.repaired()
+        self.has_failed = False
+
+    def _prepare_node_local(self, made: Dictionary) -> None:
+        """Move the node-local rows out of damaged files. The checkpoint after the snapshot makes that durable."""
+        losses = []
+        if self._storage is not None:
+            losses = self._storage.damage.confirm(made)
+            self._storage.replaced()
+        if self._engine.disk.damage:
+            with self._engine.commit_lock:
+                losses += rewrite_damaged(self._engine).values()
+        if losses:
+            self.report_losses(losses)
 
     def dictionary_text(self) -> str:
         """The dictionary as canonical DDL."""

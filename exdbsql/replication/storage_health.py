@@ -6,4 +6,4 @@ from exdbsql.engine.database import Database as Engine
 
 def storage_state(engine: Engine) -> str:
     """Return HEALTHY, FULL or DAMAGED."""
-    return DAMAGED if engine.disk.damage else FULL if engine.disk.shortage else HEALTHY
+    return DAMAGED if engine.disk.damage or engine.unreadable else FULL if engine.disk.shortage else HEALTHY

@@ -1,5 +1,7 @@
 """A damaged node takes a snapshot and keeps its promises (R20)."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from exdbsim.machine import Model
@@ -7,8 +9,9 @@ from exdbsim.repairs import Repairs
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import TIMING
 from exdbsql.cluster.core.phases import NOBODY, NORMAL
-from exdbsql.cluster.core.ready import Blocked, Repaired
+from exdbsql.cluster.core.ready import Blocked, Refused, Repaired, RepairPostponed
 from exdbsql.cluster.core.repair import ATTEMPTS, LOG_FACTOR
+from exdbsql.schema.errors import OperationalError
 
 
 @pytest.mark.timeout(900)
@@ -67,6 +70,17 @@ def test_damage_that_no_snapshot_removes_causes_few_snapshots():
     follower.machine.restore = lambda chunks: Model.restore(follower.machine, chunks)
     world.run_until(world.now + 40_000)
     assert world.events.count(Repaired) == ATTEMPTS
+
+
+def test_a_repair_without_room_is_repeated():
+    world, _, follower, _ = settled(0)
+    world.damage(follower, 1000)
+    follower.machine.new_spool = lambda: Mock(append=Mock(side_effect=OperationalError("full", sqlstate="53100")))
+    world.run_until(world.now + 1000)
+    assert world.events.count(RepairPostponed) == 1 and Refused not in world.events
+    del follower.machine.new_spool
+    world.settle()
+    assert world.events.count(Repaired) == 1
 
 
 def test_a_cluster_whose_nodes_are_all_damaged_keeps_committing():

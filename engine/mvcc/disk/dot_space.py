@@ -131,6 +131,11 @@ class DotSpace(Mapping[Key, Dot]):
         space = self.space.pinned() if ranges else self.space
         return ((one[0], _block(*batch)) for one in ranges for batch in space.batches(*_bounds(*one)))
 
+    def readable_logs(self, lost: list[tuple[bytes, bytes | None]]) -> Iterator[list[tuple[Key, Dot]]]:
+        """Yield batches of the keys and dots that damage has spared. See `KeySpace.readable_batches`."""
+        for dots, keys in self.space.readable_batches(lost):
+            yield [(_key(key), _dot(dot)) for dot, key in zip(dots, keys, strict=True) if dot < b"\1"]
+
     def count_after(self, known: Mapping[int, int]) -> int:
         """Count the dots of the given origins that follow their counters."""
         total = 0

@@ -7,7 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.disk import ticker
-from exdbsql.engine.disk.errors import damaged
+from exdbsql.engine.disk.errors import disk_error
 from exdbsql.engine.durability import disk_schedule
 from exdbsql.engine.placement import settings
 from exdbsql.replication.node_storage import NodeStorage
@@ -65,7 +65,7 @@ def test_an_older_cluster_gets_no_references(tmp_path, caplog):
 @pytest.mark.parametrize("statement", ["INSERT INTO u VALUES (2, 2)", "CREATE UNIQUE INDEX ON u (b)"])
 def test_a_failed_read_stops_the_node_and_aborts_nothing(tmp_path, caplog, statement):
     def fail(*_):
-        raise damaged("000009.sst")
+        raise disk_error(OSError("000009.sst"))
 
     with nodes(tmp_path, ranks=(1, 1, 1), is_disk=True) as made:
         with made.connect(0) as con:
@@ -76,7 +76,7 @@ def test_a_failed_read_stops_the_node_and_aborts_nothing(tmp_path, caplog, state
             position = victim.engine.applied_position
             victim.engine.disk.rocks.get = victim.engine.disk.rocks.cursor = fail
             con.execute(statement)
-            stop = r"node 2 stops: cannot apply log entry \d+ from node 0: a table file is damaged: 000009\.sst"
+            stop = r"node 2 stops: cannot apply log entry \d+ from node 0: could not access table files: 000009\.sst"
             eventually(lambda: re.search(stop, caplog.text))
             assert victim.engine.applied_position == position
         made.crash(2)
