@@ -179,6 +179,11 @@ class SickWorld(TimedWorld):
 
     # Faults
 
+    def strike(self, host, sickness):
+        last_index = self.leader().replica.core.log.last_index
+        host.condition = Condition(**sickness, since=self.now, after_index=last_index)
+        return host.condition
+
     def strike_some(self, who, sickness):
         """Strike as many nodes as the quorum can spare, or fewer."""
         leader, rng = self.leader(), self.rng
@@ -192,7 +197,7 @@ class SickWorld(TimedWorld):
         victims = [node for node in dict.fromkeys(victims) if node.replica.config.stall_ms]
         lock_ms = LOCK_MS
         for node in victims:
-            condition = self.hosts[node.id].condition = Condition(**sickness, since=self.now)
+            condition = self.strike(self.hosts[node.id], sickness)
             if node.replica.config.hub_only:
                 lock_ms = SILENCE_MS + COMMIT_MS
             if node.replica.config.hub_only or (FOREVER_MS in sickness.values() and rng.random() < 0.3):
@@ -228,7 +233,7 @@ class SickWorld(TimedWorld):
 
     def strike_all(self, sickness):
         for host in self.hosts.values():
-            condition = host.condition = Condition(**sickness)
+            condition = self.strike(host, sickness)
         sync_ms = condition.sync_ms
         if sync_ms > 100:
             if self.rng.random() < 0.5 and self.shape != "one voter":
@@ -245,14 +250,14 @@ class SickWorld(TimedWorld):
         is_excluded = self.leader().replica.core.health.is_excluded
         working = [node for node in self.nodes if not (condition.storage == DAMAGED and is_excluded(node.id))]
         self.spared = {node.id for node in working}
-        self.observe_slow_work(working, condition.apply_ms // 2 + 8 * sync_ms, elections=0)
+        self.observe_slow_work(working, condition.apply_ms * 2 // 3 + 8 * sync_ms, elections=0)
 
     def hiccups(self):
         """Single saves and applies take up to 2 s, as on a busy machine. That must cost nothing but time."""
         self.is_harmless, self.spared = True, set(self.hosts)
         for _ in range(4):
             host = self.rng.choice(self.hosts)
-            host.condition = Condition(**SICKNESSES[self.rng.choice(("hung disk", "hung apply"))])
+            self.strike(host, SICKNESSES[self.rng.choice(("hung disk", "hung apply"))])
             self.observe([], 0, 0, elections=0, duration_ms=self.rng.randrange(2000))
             host.condition = Condition()
             self.observe([], 0, 0, elections=0, duration_ms=1000)
@@ -278,6 +283,7 @@ class SickWorld(TimedWorld):
         began, terms = self.now, len(self.checks.leaders)
         end = began + (lock_ms + 4000 if duration_ms is None else duration_ms)
         locks_from = began
+        commit_ms += 80 * self.distance_ms * min(elections, 1)  # distant candidates often split the vote
         while self.now < end:
             self.run_until(self.now + 100)
             if len(self.checks.leaders) > terms + elections:

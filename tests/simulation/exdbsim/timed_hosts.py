@@ -29,13 +29,15 @@ FOREVER_MS = 10**9
 
 @dataclass
 class Condition:
-    """The state of a node's machine. Only the next apply takes `apply_ms`, and only Appends and chunks `bulk_ms`.
+    """The state of a node's machine.
 
+    Only the first command after `after_index` takes `apply_ms`, and only Appends and chunks take `bulk_ms`.
     A delay that `builds_up` grows like a queue, so that the link never falls silent.
     """
 
     sync_ms: int = 2
     apply_ms: int = 0
+    after_index: int = 0
     apply_progresses: bool = True
     link_ms: int = 0
     bulk_ms: int = 0
@@ -103,11 +105,11 @@ class TimedHost(SimulatedHost):
         if syncs and save.snapshot is None:
             self._core.health.saves.add(self.world.clock(self.node), self.world.now - began, 0)
 
-    def apply(self, apply, *entry):
-        duration_ms, self.condition.apply_ms = self.condition.apply_ms, 0
-        if duration_ms:
-            self.wait(duration_ms, self.condition.apply_progresses)
-        return apply(*entry)
+    def apply(self, apply, index, origin, command):
+        condition = self.condition
+        if condition.apply_ms and self.node.machine.position <= condition.after_index < index:
+            self.wait(condition.apply_ms, condition.apply_progresses)
+        return apply(index, origin, command)
 
     def pulse(self):
         world = self.world
