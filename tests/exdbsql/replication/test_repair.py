@@ -1,6 +1,7 @@
 """Real nodes repair a flipped bit by themselves (R20)."""
 
 import shutil
+from concurrent.futures import ThreadPoolExecutor
 from hashlib import sha256
 
 import pytest
@@ -245,3 +246,20 @@ def test_lost_distributed_rows_are_no_deletions_and_come_back(cluster, caplog, p
     cluster.run(f"SCATTER {table} TO ALL", f"GATHER {table} FROM ALL")
     assert [cluster.run(f"SELECT count(*) FROM {table}", on=one) for one in range(3)] == [total] * 3
     assert len({cluster.run(f"SELECT table_digest('{table}')", on=one) for one in range(3)}) == 1
+
+
+@pytest.mark.parametrize("damage", ["table file", "checkpoint", "log"])
+def test_a_prepared_exchange_outlasts_the_repair(cluster, caplog, damage):
+    cluster.run("UPDATE t SET n = 1 WHERE id = 1000")
+    cluster.run("INSERT INTO x VALUES (0, '', 9)", on=cluster.leader)
+    verdicts = []
+    cluster.made.node(cluster.victim)._runtime.coordinator.verdict = lambda name, commit: verdicts.append(commit)
+    with ThreadPoolExecutor() as pool:
+        pool.submit(cluster.run, "SCATTER x TO ALL", on=cluster.leader)
+        eventually(lambda: verdicts == [True])
+        assert cluster.run("SELECT sum(n) FROM x") == 0
+        cluster.stop()
+    START_DAMAGE[damage](cluster)
+    cluster.start()
+    cluster.assert_repaired(caplog)
+    assert cluster.run("SELECT sum(n) FROM x") == 9
