@@ -28,7 +28,7 @@ from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.disk.garbage import WORTH_BYTES, Usage
 from exdbsql.engine.disk.key_space import BATCH_KEYS, PREFIX_BYTES, Claim, KeySpace, prefix_of
 from exdbsql.engine.disk.range_cache import RangeCache
-from exdbsql.engine.disk.renewal import Renewal
+from exdbsql.engine.disk.renewal import Renewal, confine_unopened_files
 from exdbsql.engine.disk.reserve import Reserve
 from exdbsql.engine.disk.rocks import LONGEST_DELAY_S, Cursor, Rocks, buffer_bytes
 from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, list_files, restore_files
@@ -395,7 +395,7 @@ class Disk:
             assert self._rocks is None, "the disk is in use"
             self._numbers, self._saved = count(inventory.next_space), folder
             self._usage = {figures[0]: _usage_of(*figures) for figures in inventory.usage}
-            self._open(folder, inventory.files, is_reader)
+            confine_unopened_files(self._open(folder, inventory.files, is_reader))
 
     def obsolete_bytes(self, inventory: Inventory) -> int:
         """Return the size of the table files that only a saved copy still needs."""

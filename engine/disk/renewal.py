@@ -15,7 +15,7 @@ from exdbsql.engine.disk.damage import table_file_in
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.key_space import PREFIX_BYTES
 from exdbsql.engine.disk.readable import Gap, readable
-from exdbsql.engine.disk.rocks import Rocks
+from exdbsql.engine.disk.rocks import BEYOND_KEYS, Rocks
 from exdbsql.schema.base.locks import new_lock
 
 if TYPE_CHECKING:
@@ -29,6 +29,17 @@ _FILES_WITH_BOUNDS: Final = 4
 """Among fewer files, RocksDB looks for a key in each, so a file that does not open would fail every read."""
 _TICKS_PER_COLLECTION: Final = 64
 """An open snapshot can keep a dropped table for long, so the attempts to free it become this rare."""
+
+
+def confine_unopened_files(rocks: Rocks) -> None:
+    """If a file does not open, add empty files until reads by key skip it outside its bounds."""
+    if (missing := _FILES_WITH_BOUNDS - len(rocks.files())) > 0:
+        try:
+            rocks.get(BEYOND_KEYS)
+        except DiskError:
+            for _ in range(missing):
+                rocks.write(bytes(PREFIX_BYTES), [(b"", None)])
+                rocks.flush()
 
 
 class _Copy:
@@ -106,9 +117,7 @@ class Renewal:
         return monotonic() >= self._retry_at and bool(disk.rocks.damaged_paths())
 
     def _renew(self, disk: "Disk", source: Rocks) -> Generator[bool, None, None]:
-        for _ in range(_FILES_WITH_BOUNDS - len(source.files())):
-            source.write(bytes(PREFIX_BYTES), [(b"", None)])
-            source.flush()
+        confine_unopened_files(source)
         names = {path.name for path in source.damaged_paths()}
         suspects = [] if self._loss is None else [self._loss[:2]]  # the fault may have been transient
         for file in source.files():

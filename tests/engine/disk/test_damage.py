@@ -154,6 +154,7 @@ def test_keys_outside_a_damaged_file_survive_it(disk, tmp_path, place):
         other.restore(saved, inventory)
         kept = other.space(spaces[0].number)
         assert readable(kept) == (pairs, [])
+        assert other.new_space().get(b"key") is None
         other.drop_unclaimed()
         while other._renew():
             pass
