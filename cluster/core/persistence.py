@@ -61,7 +61,9 @@ class Persistence:
         elif not saved.entries and marker is not None:
             c.configurations = [Configuration(0, marker.members)]
         # (Else the first entry tells the list that the cluster was founded with; the marker's is a newer one.)
-        for entry in saved.entries:
+        # A recovering node cannot lead, so its uncommitted entries could make it refuse every candidate.
+        kept = max(saved.committed, 1, c.log.base_index) - c.log.base_index if saved.has_lost_saves else None
+        for entry in saved.entries[:kept]:
             c.append(entry)
         c.stable = c.log.last_index
         c.unsaved_from = None

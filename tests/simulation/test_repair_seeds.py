@@ -72,6 +72,18 @@ def test_damage_that_no_snapshot_removes_causes_few_snapshots():
     assert world.events.count(Repaired) == ATTEMPTS
 
 
+def test_uncommitted_entries_before_damage_in_the_log_prevent_no_election():
+    world, leader, follower = settled(2)
+    world.cut.add((leader.id, follower.id))
+    world.write(leader, 3)
+    world.damage(leader, 1000)
+    world.crash(leader)
+    saved = leader.disk.read()
+    leader.disk.read = lambda: saved._replace(has_lost_saves=True)
+    assert leader.disk.last_index > follower.disk.last_index
+    world.settle()
+
+
 def test_a_repair_without_room_is_repeated():
     world, _, follower, _ = settled(0)
     world.damage(follower, 1000)
