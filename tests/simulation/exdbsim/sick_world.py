@@ -64,7 +64,7 @@ FAULTS = [
 class PatientSession(FenceSession):
     """Never stops waiting. After some commits it waits for all nodes, as DDL does."""
 
-    finished_at = 0
+    finished_at, epoch = 0, NO_EPOCH
 
     def later(self, action, longest_ms=15):
         self.world.at(self.world.rng.randrange(min(longest_ms, 300)), partial(self.world.when_awake, self.node, action))
@@ -245,6 +245,11 @@ class SickWorld(TimedWorld):
             self.run_until(self.now + 25 * sync_ms)
             if self.shape == "old peer":  # its fixed timeouts interrupt each slow election
                 return
+            self.require(
+                lambda: not any(one.service.client.has_ended(one.epoch) for one in self.sessions),
+                "a transaction that lost its locks at the onset takes too long",
+                8 * len(self.nodes) * sync_ms,
+            )
         elif condition.storage in (FULL, DAMAGED):
             self.run_until(self.now + 1000)  # the leader may hand over before it has the others' reports
         is_excluded = self.leader().replica.core.health.is_excluded
