@@ -29,7 +29,8 @@ class Disk:
             raise RuntimeError(f"could not mount a tmpfs on {folder}")
         self.files = Path(f"/proc/{self._keeper.pid}/root{folder}")
         gate = [sys.executable, "-IS", disk_gate.__file__, self._control, folder]
-        self.prefix = [*NSENTER, f"--target={self._keeper.pid}", *gate]
+        self._enter, self._megabytes = [*NSENTER, f"--target={self._keeper.pid}"], megabytes
+        self.prefix = [*self._enter, *gate]
 
     def close(self):
         self._keeper.kill()
@@ -41,6 +42,7 @@ class Disk:
 
     def fill(self):
         """Take all free space, as another program would. The server can reuse what it frees later."""
+        self._resize((shutil.disk_usage(self.files).used >> 20) + 32)  # a large filler would cost time and memory
         with (self.files / "filler").open("ab") as filler:
             while free := shutil.disk_usage(self.files).free:
                 try:
@@ -51,6 +53,11 @@ class Disk:
 
     def make_room(self):
         (self.files / "filler").unlink()
+        self._resize(self._megabytes)
+
+    def _resize(self, megabytes):
+        remount = ["mount", "--options-mode=ignore", "-o", f"remount,size={megabytes}m", self.folder]
+        subprocess.run([*self._enter, *remount], check=True)
 
     def flip_bit(self, pattern):
         """Flip a bit in the middle of the largest file that matches, and return its path."""
