@@ -73,7 +73,6 @@ def check_return(cluster, sick, healthy):
     [
         ("hung disk", "leader", {}),
         ("hung disk", "follower", {}),
-        # A node syncs in another thread only if its disk has been slow.
         soak("hung disk", "leader", {"sync_s": 0}),
         soak("hung disk", "follower", {"sync_s": 0}),
         *(soak(fault, role, {}) for fault in ("pause", "network cut") for role in ("leader", "follower")),
@@ -99,10 +98,24 @@ def test_a_node_without_progress_counts_as_lost(cluster, fault, role):
             migrate(cluster, healthy)
             eventually(has_xmin_passed)
             check_clients_avoid(cluster, sick, healthy)
+            if fault == "hung disk":
+                with pytest.raises(psycopg.OperationalError, match="is stalled|closed the connection"):
+                    cluster.sql(sick, "SELECT n FROM counter")
         with pytest.raises(psycopg.OperationalError):
             holder.commit()
     check_return(cluster, sick, healthy)
     assert cluster.sql(sick, "SELECT n, (SELECT count(*) FROM event) FROM counter") == [(1, 1)]
+
+
+@pytest.mark.soak
+def test_a_commit_on_a_hung_node_loses_its_connection(cluster):
+    sick, _ = sick_and_healthy(cluster, "follower")
+    with closing(cluster.connect(sick, autocommit=False)) as writer:
+        writer.execute("UPDATE counter SET n = 1")
+        with cluster.fault("hung disk", sick), pytest.raises(psycopg.OperationalError, match="closed the connection"):
+            writer.commit()
+    cluster.wait_healthy()
+    assert len(cluster.digests("counter")) == 1
 
 
 @pytest.mark.parametrize(("absence", "megabytes"), [("kill", 20), soak("kill", 80), soak("network cut", 20)])
@@ -120,6 +133,8 @@ def test_nobody_waits_for_a_node_that_catches_up(cluster, absence, megabytes):
     eventually(is_receiving, deadline_s=90)
     migrate(cluster, healthy)
     check_clients_avoid(cluster, sick, healthy)
+    with pytest.raises(psycopg.errors.CannotConnectNow):
+        cluster.sql(sick, "SELECT count(*) FROM event")
     del cluster.links.rates[sick]
     check_return(cluster, sick, healthy)
 
