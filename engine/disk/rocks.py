@@ -5,6 +5,7 @@
 - A write holds the GIL, also while RocksDB delays it. Writes therefore refuse the delay and sleep in Python.
 """
 
+import os
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
@@ -18,9 +19,9 @@ from typing import Any, Final, NamedTuple
 from exdbsql.engine.disk import forks
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.disk.damage import DamagedFiles, table_file_in
-from exdbsql.engine.disk.errors import DiskError, disk_error
+from exdbsql.engine.disk.errors import DiskError, disk_error, is_damage
 from exdbsql.engine.disk.manifest import write_manifest
-from exdbsql.engine.disk.saved_files import link_file, restore_files
+from exdbsql.engine.disk.saved_files import TABLE_FILE, link_file, restore_files
 from exdbsql.engine.disk.write_buffers import WriteBuffers
 from exdbsql.schema.base.locks import new_lock, new_reentrant_lock
 from exdbsql.schema.base.shortages import file_sqlstate
@@ -340,6 +341,8 @@ class Rocks:
         with self._saving:  # RocksDB would wait for the flush of a later write, and hold the GIL meanwhile.
             self.flush()
             _call(rocksdict.Checkpoint(self._database).create_checkpoint, str(folder))
+        if not _has_sound_manifest(folder):
+            raise self.error(Exception(f"Corruption: the manifest in {self.folder} does not list the current files"))
 
     def files(self) -> list[TableFile]:
         """Return the current table files."""
@@ -379,6 +382,17 @@ def _read_only(folder: Path, memory_bytes: int = _VIEW_BYTES) -> Any:
     options.set_paranoid_checks(False)
     options.set_max_file_opening_threads(1)
     return _call(rocksdict.Rdict, str(folder), options, None, rocksdict.AccessType.read_only())
+
+
+def _has_sound_manifest(copy: Path) -> bool:
+    """RocksDB copies its manifest unchecked. A damaged one would not open, or would give an earlier state."""
+    try:
+        listed = {Path(file["name"]).name for file in _call(_read_only(copy).live_files)}
+    except DiskError as error:
+        if is_damage(error):
+            return False
+        raise
+    return listed == {name for name in _call(os.listdir, copy) if name.endswith(TABLE_FILE)}
 
 
 def _values(file: dict[str, int]) -> int | None:

@@ -113,6 +113,23 @@ def test_a_renewal_keeps_concurrent_writes_and_frozen_states(disk, monkeypatch, 
     assert not path.exists()
 
 
+@pytest.mark.parametrize("place", [0, 5], ids=["checksum", "length"])
+def test_a_damaged_manifest_is_not_saved(disk, tmp_path, place):
+    pairs = fill(space := disk.new_space(), range(10))
+    last_record = (path := max(disk.files.glob("MANIFEST-*"))).stat().st_size
+    pairs |= fill(space, range(5))
+    data = bytearray(path.read_bytes())
+    data[last_record + place] ^= 16
+    path.write_bytes(data)
+    with pytest.raises(DiskError, match="the manifest"):
+        disk.save(tmp_path / "refused")
+    while disk._renew():
+        pass
+    with closing(Disk(tmp_path / "other")) as other:
+        other.restore(tmp_path / "saved", disk.save(tmp_path / "saved"))
+        assert readable(other.space(space.number)) == (pairs, [])
+
+
 def test_writes_continue_without_compaction(disk):
     lost, kept = disk.new_space(), disk.new_space()
     damage(disk, (fill(lost, range(100)) | fill(lost, range(50)))[bytes(4)])
