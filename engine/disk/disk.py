@@ -30,7 +30,7 @@ from exdbsql.engine.disk.key_space import BATCH_KEYS, PREFIX_BYTES, Claim, KeySp
 from exdbsql.engine.disk.range_cache import RangeCache
 from exdbsql.engine.disk.renewal import Renewal, confine_unopened_files
 from exdbsql.engine.disk.reserve import Reserve
-from exdbsql.engine.disk.rocks import LONGEST_DELAY_S, Cursor, Rocks, buffer_bytes
+from exdbsql.engine.disk.rocks import LONGEST_DELAY_S, Cursor, Rocks
 from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, list_files, restore_files
 from exdbsql.engine.disk.scrub import FIRST_PASS_S, Scrub
 from exdbsql.engine.disk.ticker import Ticker
@@ -234,8 +234,11 @@ class Disk:
 
     @property
     def buffered_bytes(self) -> int:
-        """The free space that flushes and small compactions need."""
-        return self.is_open * _RESERVED_BUFFERS * max(buffer_bytes(self.memory_bytes // 2), _ROOM_TEST_BYTES)
+        """The free space that flushes and small compactions need. None of them writes more than all the data."""
+        if (rocks := self._rocks) is None:
+            return 0
+        data = rocks.figure("cur-size-all-mem-tables") + self.file_bytes()
+        return _RESERVED_BUFFERS * max(min(rocks.buffers.size, data), _ROOM_TEST_BYTES)
 
     def require_writable(self) -> None:
         """Raise DiskError until RocksDB has recovered from an error of its threads."""

@@ -105,6 +105,14 @@ def test_tables_on_disk_keep_a_reserve(small, monkeypatch):
     assert stored(small / "db") == 0
 
 
+def test_a_small_table_on_disk_needs_a_small_reserve(small):
+    with filled(exdbsql.connect(small / "db")) as con:
+        con.execute("CREATE TABLE other WITH (storage = disk) AS SELECT 1 AS n")
+        for key in range(10, 20):
+            insert(con, key)
+    assert stored(small / "db") == 20
+
+
 def test_a_database_opens_on_a_full_disk(small, tmp_path):
     filled(exdbsql.connect(small / "db")).close()
     (small / "db/lock").unlink()
