@@ -10,6 +10,7 @@ import logging
 from collections.abc import Callable, Generator
 from time import monotonic
 from typing import TYPE_CHECKING, Final
+from weakref import WeakSet
 
 from exdbsql.engine.disk.damage import table_file_in
 from exdbsql.engine.disk.errors import DiskError
@@ -82,6 +83,7 @@ class Renewal:
         self._loss: Gap | None = None
         self._retry_at = 0.0
         self._unowned_ticks = 0
+        self._replaced: WeakSet[Rocks] = WeakSet()  # the tables from before a DDL statement can keep their files
         self._warned = ""
 
     def step(self, disk: "Disk") -> bool:
@@ -110,7 +112,7 @@ class Renewal:
     def _is_due(self, disk: "Disk") -> bool:
         if self._loss is not None and self._loss.start[:PREFIX_BYTES] not in dict(disk.filled_ranges()):
             self._loss, self._retry_at, self._unowned_ticks = None, 0.0, 0
-        if self._loss is not None and not disk.damaged_files.subject_of(self._loss.start):
+        if self._replaced or (self._loss is not None and not disk.damaged_files.subject_of(self._loss.start)):
             self._unowned_ticks += 1
             if self._unowned_ticks.bit_count() == 1 or self._unowned_ticks % _TICKS_PER_COLLECTION == 0:
                 disk.damaged_files.free_discarded()
@@ -138,6 +140,7 @@ class Renewal:
             if (yield from self._read(disk, disk.filled_ranges(), add)):
                 copy.finish()
                 disk.switch_to(target)
+                self._replaced.add(source)
         finally:
             if source.damaged is not None:  # it is still in use
                 source.after_write = None

@@ -151,6 +151,15 @@ def test_the_local_rows_of_such_an_entry_commit_with_it(cluster, caplog, step):
     assert cluster.run("SELECT sum(n) FROM t") == cluster.run("SELECT sum(n) FROM l") == 7
 
 
+def test_stale_plans_do_not_keep_a_replaced_file(cluster):
+    disk = cluster.database.engine.disk
+    with cluster.made.connect(cluster.victim) as idle:
+        idle.execute("SELECT sum(n) FROM t").fetchall()
+        cluster.run("ALTER TABLE t ADD COLUMN more integer")
+        disk.damaged_files.report(path := disk.files / disk.rocks.files()[0].name, "a table file is damaged")
+        eventually(lambda: not path.exists())
+
+
 START_DAMAGE = {
     "table file": lambda cluster: cluster.flip("0*.tables/*.sst", "t1000"),
     "missing file": lambda cluster: next(cluster.folder.glob("0*.tables/*.sst")).unlink(),
