@@ -7,6 +7,7 @@
    state until a snapshot covers that entry. It still votes and acknowledges, and leads if only it can.
 5. A leader that meets damage in a snapshot drops the transfer, and begins no other for `resume_ms`.
 6. A leader that is known to be damaged tries to repair only blocked followers. The others would pause in vain.
+7. A blocked node stops if its leader knows no repair. Such a leader would wait for it, and leave it its locks.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from exdbsql.cluster.core.health_states import DAMAGED
 from exdbsql.cluster.core.messages import SnapshotRequest
 from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER
 from exdbsql.cluster.core.progress import Progress
-from exdbsql.cluster.core.ready import Blocked, Repaired, RepairPostponed
+from exdbsql.cluster.core.ready import Blocked, Refused, Repaired, RepairPostponed
 from exdbsql.schema.errors import Error
 
 if TYPE_CHECKING:
@@ -66,14 +67,14 @@ class Repair:
         """Ask for a snapshot, or keep the transfers going."""
         c = self.core
         if not self.needed and c.health.storage != DAMAGED:
-            self._attempts = 0
+            self._attempts = self._paused_until = 0  # a node that has replaced its own files takes clients again
         if c.role == LEADER:
             self._paused_until = 0
             self._tend_transfers()
             self._hand_over()
-        elif self._is_due() and c.now >= self._ask_at and c.leader in c.health.peers:
+        elif self._is_due() and c.now >= self._ask_at and c.leader in c.present:
             self._ask_at = c.now + c.config.retry_ms
-            c.send(c.leader, SnapshotRequest(c.cluster, c.term, c.incarnation, self._least_index(), self.needed > 0))
+            self._ask(c.leader)
 
     # The follower
 
@@ -124,6 +125,14 @@ class Repair:
         """Try again later, because the chunks could not be stored."""
         self._attempts, self._attempted_at, self._paused_until = self._attempts + 1, self.core.now, 0
         self.core.events.append(RepairPostponed(reason))
+
+    def _ask(self, leader: int) -> None:
+        c = self.core
+        if leader in c.health.peers:
+            c.send(leader, SnapshotRequest(c.cluster, c.term, c.incarnation, self._least_index(), self.needed > 0))
+        elif self.needed and c.following.incoming is None:
+            text = f"its files are damaged, and the leader, node {leader}, must be upgraded before it can repair them"
+            c.events.append(Refused("snapshot", text))
 
     def _least_index(self) -> int:
         return max(self.needed, self.core.applied, 1)

@@ -114,3 +114,29 @@ def test_a_blocked_follower_acknowledges_until_its_log_is_full():
     leader.machine.damage = 0
     world.settle()
     assert len(follower.machine.applied) == 2 * limit
+
+
+def test_a_node_that_replaces_its_damaged_file_during_the_transfer_applies_again():
+    world, leader, follower, _ = settled(0)
+    deliver = world.deliver
+    world.deliver = lambda sender, to, message: getattr(message, "last", False) or deliver(sender, to, message)
+    world.damage(follower, 1000)
+    world.run_until(world.now + 500)
+    world.write(leader, 3)
+    assert not follower.machine.applied
+    follower.machine.damage = 0
+    world.run_until(world.now + 500)
+    assert len(follower.machine.applied) == 3
+    del world.deliver
+    world.run_until(world.now + 3000)
+    assert not leader.replica.core.repair.transfers and Repaired not in world.events
+
+
+@pytest.mark.parametrize(("period", "stops"), [(1, True), (1000, False)])
+def test_a_blocked_node_stops_if_its_leader_cannot_repair(period, stops):
+    world, leader, follower, _ = settled(0)
+    core = follower.replica.core
+    world.damage(follower, period)
+    core.health.on_connection_change(leader.id, reports_health=False)
+    world.write(leader, 10)
+    assert (Refused in world.events) == stops and len(leader.machine.applied) == 10
