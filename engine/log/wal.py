@@ -502,7 +502,7 @@ class WriteAheadLog:
 
     def _is_unused(self) -> bool:
         """Whether only a failed checkpoint has used the segment. Repeated attempts must not fill the disk."""
-        paths = (self._path(self._number, kind) for kind in (_CHECKPOINT, _CHECKPOINT + _UNFINISHED, _TABLES))
+        paths = [self._path(self._number, kind) for kind in (_CHECKPOINT, _CHECKPOINT + _UNFINISHED, _TABLES)]
         return self._checkpoint is not None and self._length == _HEADER.size and not any(map(os.path.exists, paths))
 
     def _continue(self, number: int) -> None:

@@ -44,6 +44,7 @@ def test_timestamps_need_no_more_memory_than_consecutive_counters(is_on_disk):
     def memory(step):
         with closing(Disk(memory_bytes=1 << 20)) as disk:
             move_dots(dots := Dots(), disk if is_on_disk else None)
+            disk.require_writable()  # It opens the disk, whose threads are no part of the measurement.
             tracemalloc.start()
             for first in range(0, 3000, 50):
                 dots.record([(key, (0, 2**50 + key * step)) for key in range(first, first + 50)])
