@@ -7,6 +7,7 @@ import os
 import signal
 import sys
 import tempfile
+import tracemalloc
 from pathlib import Path
 
 import pytest
@@ -14,6 +15,7 @@ from hypothesis import settings
 
 import exdbsql  # noqa: F401 - before the folder of that name beside this file can be taken for it
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
+from exdbsql.engine.disk.scrub import Scrub
 from exdbsql.engine.placement import settings as storage_settings
 from exdbsql.engine.txn.large import spilling
 
@@ -49,6 +51,10 @@ if IS_ON_DISK := os.environ.get("EXDBSQL_TEST_STORAGE") == "disk":
 if spill_bytes := os.environ.get("EXDBSQL_TEST_SPILL_BYTES"):
     storage_settings.DEFAULT = dataclasses.replace(storage_settings.DEFAULT, spill=int(spill_bytes))
     spilling.UNMEASURED_ROWS = 0
+
+# tracemalloc counts all threads, so a measurement would include the buffers of any scrub that is due.
+_scrub_step = Scrub.step
+Scrub.step = lambda scrub, rocks: 1.0 if tracemalloc.is_tracing() else _scrub_step(scrub, rocks)
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
