@@ -311,6 +311,8 @@ def test_memory_and_checkpoints_stay_flat(start, monkeypatch, tmp_path):
         site.storage.write_checkpoint()
         gc.collect()
         files = [*tmp_path.glob("1/*.checkpoint"), *tmp_path.glob("1/*.wal")]
+        if not tracemalloc.is_tracing():
+            return None
         # pathlib interns names, which can reallocate the interpreter's whole table of them.
         traces = tracemalloc.take_snapshot().filter_traces([tracemalloc.Filter(False, "*/pathlib*")]).traces
         return sum(trace.size for trace in traces), sum(file.stat().st_size for file in files)
