@@ -20,15 +20,16 @@ class ShortageWait:
 
     Attributes:
         closing: any thread sets it to end the waiting. The write then fails.
+        is_waiting: a write has been refused, and has not succeeded yet.
     """
 
     def __init__(self, node_id: int) -> None:
         self.closing = Event()
+        self.is_waiting = False
         self._node_id = node_id
 
     def persist(self, write: Callable[[], object], make_room: Callable[[], object] = bool) -> None:
         """Call `write` until it succeeds, or fails for another reason than a shortage."""
-        has_waited = False
         while True:
             began = monotonic()
             try:
@@ -37,11 +38,12 @@ class ShortageWait:
             except Error as error:
                 if error.sqlstate not in SHORTAGES or self.closing.is_set():
                     raise
-                if not has_waited:
+                if not self.is_waiting:
                     log.warning("node %d waits until it can write: %s", self._node_id, error.message)
-                has_waited, is_full = True, error.sqlstate == DISK_FULL
+                self.is_waiting, is_full = True, error.sqlstate == DISK_FULL
             self.closing.wait(max(RETRY_S, monotonic() - began))
             if is_full:
                 make_room()
-        if has_waited:
+        if self.is_waiting:
+            self.is_waiting = False
             log.info("node %d can write again", self._node_id)

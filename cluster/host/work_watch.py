@@ -1,7 +1,8 @@
 """Tells the replica whether the work that holds up its strand makes progress (cluster/core/long_work.py).
 
 The work may itself wait for a thread that holds the commit lock. It therefore counts as progressing while any thread
-computes and the disk answers. A deadlock fails the first test, and a hung disk the second.
+computes and the disk answers. A deadlock fails the first test, and a hung disk the second. Repeating a refused write
+can pass both, and is no progress.
 """
 
 import asyncio
@@ -76,7 +77,7 @@ class WorkWatch:
             before, self._computed_s = self._computed_s, time.process_time() - time.thread_time()
             if self._pulses and self._computed_s >= before + COMPUTING_S:
                 self._ask_disk()
-        return has_stepped or has_answered
+        return has_stepped or (has_answered and not self._ready_loop.shortage_wait.is_waiting)
 
     def _ask_disk(self) -> None:
         if self._folder is None:

@@ -88,7 +88,7 @@ class Strand:
             action, arguments = queue.popleft()
             try:
                 action(*arguments)
-            except Exception as error:  # noqa: BLE001
+            except Exception as error:  # noqa: BLE001  the queued work must go on
                 self.supervisor.report("node", error)
         self._fiber, self.is_busy = None, False
 

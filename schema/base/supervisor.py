@@ -136,7 +136,7 @@ class Task:
             try:
                 pause_s, backoff_s = self._call(), FIRST_BACKOFF_S
                 continue
-            except Exception as error:  # noqa: BLE001
+            except Exception as error:  # noqa: BLE001 - the task runs again after any failure
                 self.supervisor.report(self.name, error)
             self.stopped.wait(backoff_s)  # outside the handler, whose traceback refers to the owner
             pause_s, backoff_s = 0.0, min(2 * backoff_s, LONGEST_BACKOFF_S)
