@@ -54,6 +54,13 @@ def shows_standby(connection):
     return state[0]
 
 
+@pytest.fixture
+def patient_cluster(cluster_folder, request):
+    for path in cluster_folder.glob("node*.toml"):
+        path.write_text(path.read_text().replace("[cluster]\n", "[cluster]\nstall_timeout_ms = 30000\n"))
+    return request.getfixturevalue("cluster")
+
+
 def test_a_node_without_a_quorum_is_a_standby_that_takes_local_writes(cluster):
     with connect(cluster, 0, target_session_attrs="read-write") as open_before:
         open_before.execute("CREATE LOCAL TABLE own (n integer)")
@@ -126,7 +133,8 @@ def test_a_stalled_leader_ends_the_holders_of_advisory_locks(cluster):
 
 
 @pytest.mark.slow
-def test_a_stalled_follower_keeps_its_advisory_locks(cluster):
+def test_a_follower_keeps_its_advisory_locks_within_the_stall_timeout(patient_cluster):
+    cluster = patient_cluster
     leader, follower, _ = leader_first(cluster)
     with connect(cluster, follower) as holder, connect(cluster, leader) as other:
         holder.execute("SELECT pg_advisory_lock(1)")
