@@ -184,7 +184,14 @@ class Elections:
             return
         granted = m.term > c.term and not self._has_leader() and self._up_to_date(m.last_term, m.last_index)
         term = m.term if granted else c.term
+        if granted and self._yields_to(sender):
+            c.become_follower(None)
         c.send(sender, PreVoteReply(c.cluster, term, granted, m.incarnation, c.phase == RECOVERING))
+
+    def _yields_to(self, rival: int) -> bool:
+        """Two nodes whose pre-votes cross would split the vote, so only the one with the lower id continues."""
+        c = self.core
+        return c.role == PRE_CANDIDATE and rival < c.id and rival in c.health.peers
 
     def on_vote_request(self, sender: int, m: VoteRequest) -> None:
         c = self.core

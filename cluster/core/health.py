@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.cluster.core.delivery_watch import DeliveryWatch
 from exdbsql.cluster.core.health_states import HEALTHY, STALLED, STATES
 from exdbsql.cluster.core.judge import Judge
 from exdbsql.cluster.core.messages import HealthReport, Judgement
@@ -56,6 +57,7 @@ class Health:
         self._absent_since_ms: int | None = None
         self.saves = SaveTimes()
         self.judge = Judge(core)
+        self._deliveries = DeliveryWatch(core, REPORT_MS)
         self._reported_state = ""
         self._report_at_ms = self._answered_ms = self._pauses_until_ms = 0
 
@@ -116,6 +118,7 @@ class Health:
         self.saves.expire(c.clock_ms)
         if c.role == LEADER:
             self.judge.tick()
+            self._deliveries.tick()
         elif c.leader in self.peers:
             next_ms = c.clock_ms + (c.config.site_heartbeat_ms if c.config.hub_only else REPORT_MS)
             if c.config.hub_only and not self.uses_advisory_locks:

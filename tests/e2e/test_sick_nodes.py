@@ -139,6 +139,18 @@ def test_nobody_waits_for_a_node_that_catches_up(cluster, absence, megabytes):
     check_return(cluster, sick, healthy)
 
 
+@pytest.mark.soak
+def test_a_leader_whose_entries_do_not_arrive_resigns(cluster):
+    sick, healthy = sick_and_healthy(cluster, "leader")
+    cluster.links.rates[sick] = 20_000
+    with closing(cluster.connect(sick)) as writer:
+        writer.pgconn.send_query(b"INSERT INTO event (body) VALUES ('%b')" % os.urandom(400_000).hex().encode())
+        eventually(lambda: not writer.pgconn.flush() and cluster.leader(healthy) != sick)
+        migrate(cluster, healthy)
+    del cluster.links.rates[sick]
+    check_return(cluster, sick, healthy)
+
+
 @pytest.mark.parametrize("role", ["leader", soak("follower")])
 def test_a_node_with_the_only_slow_disk_is_left_out(cluster, role):
     sick, healthy = sick_and_healthy(cluster, role)

@@ -6,6 +6,7 @@ from exdbsim.checks import Violation
 from exdbsim.runs import run_kind
 from exdbsim.sick_world import FAULTS, SHAPES, SickWorld
 from exdbsim.with_health import WORLDS
+from exdbsql.cluster.core.phases import CANDIDATE
 
 soak = pytest.mark.soak
 TRIES = 3
@@ -31,6 +32,9 @@ BROKEN = {
         "three/all/slow disk",
         "needless|too long",
     ),
+    "undelivered entries": ("delivery_watch.DeliveryWatch.tick", returns(None), "three/leader/slow bulk", "too long"),
+    "resigning in circles": ("delivery_watch.BACKOFF", 1, "three/all/slow bulk", "needless election"),
+    "no time for large rows": ("health.Health.pause_ms", 0, "three/all/large row", "need"),
     "never lost": ("judge.Judge._is_lost", returns(False), "one voter/follower/hung disk", "too long"),
     "lost at once": ("judge.Judge._is_lost", returns(True), "three/follower/damaged", "has a lease"),
     "lost before the commit": (
@@ -60,6 +64,8 @@ def play(scenario, seed):
         "three/all/slow disk",
         "three/all/full",
         "three/all/hiccups",
+        "three/all/large row",
+        "three/leader/slow bulk",
         "five/leader/damaged",
         "one voter/follower/hung apply",
         "site/last/congested link",
@@ -68,6 +74,23 @@ def play(scenario, seed):
 )
 def test_scenarios(scenario):
     play(scenario, 0)
+
+
+@pytest.mark.parametrize(("breaks_ties", "candidates"), [(True, 1), (False, 2)])
+def test_pre_votes_that_cross_do_not_split_the_vote(monkeypatch, breaks_ties, candidates):
+    class Crossing(SickWorld):
+        def strike_some(self, *_):
+            rivals = [node for node in self.nodes if node is not self.leader()]
+            self.disconnect(self.leader())
+            self.run_until(self.now + 20)
+            for node in rivals:
+                self.when_awake(node, node.replica.core.elections.time_out)
+            self.run_until(self.now + 3 * self.distance_ms - 10)
+            assert sum(node.replica.core.role == CANDIDATE for node in rivals) == candidates
+
+    if not breaks_ties:
+        monkeypatch.setattr("exdbsql.cluster.core.elections.Elections._yields_to", returns(False))
+    Crossing(0, shape="three", faults=[("leader", "silent link")]).run()
 
 
 @soak

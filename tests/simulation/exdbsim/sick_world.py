@@ -58,6 +58,8 @@ FAULTS = [
     *((who, what) for who in ("leader", "follower") for what in SICKNESSES),
     *(("all", what) for what in COMMON),
     ("all", "hiccups"),
+    ("all", "large row"),
+    ("all", "slow bulk"),
 ]
 
 
@@ -133,6 +135,10 @@ class SickWorld(TimedWorld):
             self.say(f"FAULT {self.shape}, {who}: {what}; node {self.leader().id} leads")
             if what == "hiccups":
                 self.hiccups()
+            elif what == "large row":
+                self.large_row()
+            elif (who, what) == ("all", "slow bulk"):
+                self.slow_network()
             elif who == "all":
                 self.strike_all(COMMON[what])
             else:
@@ -207,7 +213,7 @@ class SickWorld(TimedWorld):
         healthy = [node for node in self.nodes if node not in victims]
         self.spared = {node.id for node in healthy}
         own = self.hosts[leader.id].condition
-        if own.bulk_ms or own.builds_up:
+        if own.builds_up or (own.bulk_ms and self.shape == "old peer"):
             self.observe_slow_leader(own, healthy)
             return
         if self.shape == "old peer" and 100 < own.sync_ms < FOREVER_MS:  # no quorum reports faster disks
@@ -218,7 +224,7 @@ class SickWorld(TimedWorld):
             raise Violation(f"the sick node {self.leader().id} still leads")
 
     def observe_slow_leader(self, condition, healthy):
-        """A leader whose heartbeats keep arriving is not replaced, so work proceeds at the speed of its link."""
+        """A leader whose entries arrive in time is not replaced, so work proceeds at the speed of its link."""
         delay_ms = self.rng.choice((300, 1000))
         condition.link_ms, condition.bulk_ms = min(condition.link_ms, delay_ms), delay_ms
         self.observe_slow_work(healthy, 8 * delay_ms, elections=1)
@@ -267,6 +273,30 @@ class SickWorld(TimedWorld):
             host.condition = Condition()
             self.observe([], 0, 0, elections=0, duration_ms=1000)
 
+    def large_row(self):
+        """One node after another falls silent for longer than the usual timeouts."""
+        if self.shape in ("old peer", "site"):  # these nodes have fixed timeouts
+            return
+        self.is_harmless, self.spared = True, set(self.hosts)
+        for host in self.hosts.values():
+            self.strike(host, {"has_large_commit": True})
+        for host in self.hosts.values():
+            self.observe([], 0, 0, elections=0, duration_ms=1000)
+            host.run(partial(host.freeze, 3500))
+            self.observe([], 0, 0, elections=0, duration_ms=3500)
+        for host in self.hosts.values():
+            self.strike(host, {})
+        self.observe([], 0, 0, elections=0, duration_ms=7000)
+
+    def slow_network(self):
+        """Each leader may blame its own link once. Then commits proceed at the speed of the network."""
+        for host in self.hosts.values():
+            self.strike(host, {"bulk_ms": 4000})
+        self.run_until(self.now + 13_000 * len(self.nodes))
+        committed = len(self.checks.committed)
+        self.observe([], 0, 0, elections=0, duration_ms=15_000)
+        self.require(lambda: len(self.checks.committed) > committed, "a commit takes too long")
+
     def recover(self):
         self.say("FAULT ends")
         self.heal()
@@ -288,7 +318,7 @@ class SickWorld(TimedWorld):
         began, terms = self.now, len(self.checks.leaders)
         end = began + (lock_ms + 4000 if duration_ms is None else duration_ms)
         locks_from = began
-        commit_ms += 80 * self.distance_ms * min(elections, 1)  # distant candidates often split the vote
+        commit_ms += 20 * self.distance_ms * min(elections, 1)  # an election takes several round trips
         while self.now < end:
             self.run_until(self.now + 100)
             if len(self.checks.leaders) > terms + elections:

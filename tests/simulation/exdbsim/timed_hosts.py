@@ -44,6 +44,7 @@ class Condition:
     builds_up: bool = False
     since: int = 0
     storage: str = HEALTHY
+    has_large_commit: bool = False
 
     def delay_ms(self, now, is_bulk):
         delay_ms = max(self.link_ms, self.bulk_ms * is_bulk)
@@ -56,7 +57,7 @@ class TimedHost(SimulatedHost):
         self.world, self.node, self.condition = world, node, Condition()
         self.apply_wait = ApplyWait(self, 0)
         self.queue, self.fiber = deque(), greenlet(self.drain)
-        self.is_busy = self.has_stepped = False
+        self.is_busy = self.has_stepped = self.is_frozen = False
         self.saved_term = self.status_at = self.seen_ms = 0
         node.keep = partial(self.keep, node.keep)
         node.machine.apply = partial(self.apply, node.machine.apply)
@@ -92,6 +93,12 @@ class TimedHost(SimulatedHost):
             self.has_stepped |= progresses
         self.has_stepped = True
 
+    def freeze(self, duration_ms):
+        """Do nothing at all, like a process that copies a large row."""
+        self.is_frozen = True
+        self.wait(duration_ms)
+        self.is_frozen = False
+
     def keep(self, keep, ready):
         save, began = ready.save, self.world.now
         syncs = save is not None and (save.entries or save.snapshot or not self._core.persistence.has_saved_term)
@@ -114,7 +121,7 @@ class TimedHost(SimulatedHost):
     def pulse(self):
         world = self.world
         world.at(PULSE_MS, self.pulse)
-        if self.is_busy and self.seen_ms == self._core.clock_ms:
+        if self.is_busy and not self.is_frozen and self.seen_ms == self._core.clock_ms:
             has_stepped, self.has_stepped = self.has_stepped, False
             for to, message in self._replica.while_working(world.clock(self.node), has_stepped):
                 world.post(self.node.id, to, message)
@@ -124,6 +131,8 @@ class TimedHost(SimulatedHost):
         world = self.world
         world.at(world.rng.randrange(45, 60), partial(self.run, self.tick))
         self._core.health.storage = self.condition.storage
+        if self.condition.has_large_commit:
+            self._core.health.expect_pauses()
         self._replica.tick(world.clock(self.node))
         if world.now >= self.status_at:
             self.status_at = world.now + STATUS_MS
