@@ -27,6 +27,7 @@ pytestmark = [pytest.mark.soak, pytest.mark.rocksdb, pytest.mark.timeout(DURATIO
 
 CLIENTS, ACCOUNTS = 6, 20
 FAULT_S, DEADLINE_S = 15, 120
+VERIFICATION_S = 400  # after the large row, the background pass rests for minutes
 TABLES = "migration", "account", "payment", "attachment", "archive"
 SCHEMA = f"""
     CREATE TABLE migration (version int PRIMARY KEY);
@@ -132,13 +133,22 @@ def return_over_slow_link(cluster, application, fault, node):
 
 
 def damage(cluster, application, fault, node):
-    """The next fault waits for the repair, which needs a sound peer."""
-    with cluster.fault(fault, node) as file:
+    """Flip bits until the node reports one. A file of deleted rows can vanish before anything reads it."""
+    assert any(flip_and_await_repair(cluster, fault, node) for _ in range(5)), "no damage was reported"
+
+
+def flip_and_await_repair(cluster, fault, node):
+    """Return whether the node has met the damage. The next fault must wait, because a repair needs a sound peer."""
+    with suppress(FileNotFoundError), cluster.fault(fault, node) as file:
         with suppress(*FAULT_ERRORS):
             for table in TABLES:
                 cluster.sql(node, "SELECT table_digest(%s)", [table])
-        report = f"{file.parent.name}/{file.name} has been replaced"
-        eventually(lambda: not file.exists() or report in cluster.log(node), report, DEADLINE_S)
+        name = f"{file.parent.name}/{file.name}"
+        eventually(lambda: not file.exists() or name in cluster.log(node), name, VERIFICATION_S)
+        if name in cluster.log(node):
+            eventually(lambda: f"{name} has been replaced" in cluster.log(node), f"the repair of {name}", DEADLINE_S)
+            return True
+    return False
 
 
 def write_large_row(cluster, application, fault, node):
