@@ -36,7 +36,7 @@ from exdbsql.replication.joining import packed_definitions
 from exdbsql.replication.logged_sequences import ReplicatedSequences
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
-from exdbsql.replication.storage_health import storage_state
+from exdbsql.replication.storage_health import repairs_itself, storage_state
 from exdbsql.schema.base.local_paths import refuse_url
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.errors import (
@@ -397,7 +397,7 @@ def join_cluster(
         sequences=ReplicatedSequences(engine.sequences),
     )
     node.watch_long_work(replication.log.expects_long, engine.commit_lock.locked, engine.supervisor)
-    node.watch_storage(partial(storage_state, engine))
+    node.watch_storage(partial(storage_state, engine), partial(repairs_itself, engine))
     if staged is not None:
         staged.load_own_rows(engine)
     detached = bool(params.mode_mask & ModeMask.START_DETACHED)

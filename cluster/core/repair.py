@@ -8,6 +8,7 @@
 5. A leader that meets damage in a snapshot drops the transfer, and begins no other for `resume_ms`.
 6. A leader that is known to be damaged tries to repair only blocked followers. The others would pause in vain.
 7. A blocked node stops if its leader knows no repair. Such a leader would wait for it, and leave it its locks.
+8. A node that is replacing its damaged files from its own data asks only if it is blocked. Each repair ends so.
 """
 
 from __future__ import annotations
@@ -53,12 +54,14 @@ class Repair:
 
     Attributes:
         needed: the least index of the snapshot that a blocked node needs, or 0.
+        is_local: whether the node is replacing its damaged files from its own data. The host sets it.
         transfers: the snapshots that this leader sends to damaged followers.
     """
 
     def __init__(self, core: Core) -> None:
         self.core = core
         self.needed = 0
+        self.is_local = False
         self.transfers: dict[int, Progress] = {}
         self._attempts = 0
         self._attempted_at = self._ask_at = self._paused_until = self._sends_from = self._hand_over_at = 0
@@ -143,7 +146,7 @@ class Repair:
             return False
         if c.now < self._paused_until:
             return True
-        if not self.needed and (c.health.storage != DAMAGED or self._attempts >= ATTEMPTS):
+        if not self.needed and (c.health.storage != DAMAGED or self.is_local or self._attempts >= ATTEMPTS):
             return False
         delay_ms = c.config.election_ms if self.needed else c.config.resume_ms
         return c.now >= self._attempted_at + delay_ms * ((1 << min(self._attempts, MOST_DOUBLINGS)) - 1)

@@ -24,10 +24,12 @@ class HostedMachine(CountedMachine):
         diverged: called when the state must no longer be served.
         definitions: encodes the current definitions.
         storage_state: tells whether the files of the state are healthy, full or damaged.
+        repairs_itself: tells whether the damaged files are being replaced without a snapshot.
     """
 
     strand = Strand()
     storage_state: Callable[[], str] = staticmethod(lambda: HEALTHY)
+    repairs_itself: Callable[[], bool] = staticmethod(lambda: False)
     is_brief: Callable[[bytes], bool] = staticmethod(lambda command: True)
     is_locked: Callable[[], bool] = staticmethod(lambda: False)
     diverged: Callable[[], None] = staticmethod(lambda: None)

@@ -229,9 +229,9 @@ class ClusterNode:
         self._machine.strand.supervisor = supervisor
         self._machine.strand.expects_long, self._machine.is_locked = expects_long, is_locked
 
-    def watch_storage(self, storage_state: Callable[[], str]) -> None:
-        """Let the node's health follow a function that returns HEALTHY, FULL or DAMAGED. It is called at each tick."""
-        self._machine.storage_state = storage_state
+    def watch_storage(self, storage_state: Callable[[], str], repairs_itself: Callable[[], bool]) -> None:
+        """Let the node's health and repair follow these functions of :class:`HostedMachine`. Each tick calls them."""
+        self._machine.storage_state, self._machine.repairs_itself = storage_state, repairs_itself
 
     @property
     def is_listening(self) -> bool:

@@ -395,6 +395,7 @@ class Runtime:
         loop = asyncio.get_running_loop()
         self.ready_loop.strand.call_later(TICK_S, self._tick)
         self.replica.core.health.storage = self._machine.storage_state()
+        self.replica.core.repair.is_local = self._machine.repairs_itself()
         if self.ready_loop.strand.expects_long():
             self.replica.core.health.expect_pauses()
         self.replica.tick(int(clock_s() * 1000))

@@ -26,12 +26,14 @@ class DamagedFiles:
         free_discarded: frees the dropped tables that only stale plans and reference cycles keep.
         on_checkpoint_due: called when `awaiting_checkpoint` grows. It is None without checkpoints.
         awaiting_checkpoint: the damaged files that only a recovery would still read.
+        has_copy_failed: whether the last attempt to copy the tables out of damaged files has met a loss or an error.
     """
 
     def __init__(self, owner: _Owner) -> None:
         self.subject_of: Callable[[bytes], str] = lambda key: ""
         self.on_checkpoint_due: Callable[[], object] | None = None
         self.awaiting_checkpoint: frozenset[Path] = frozenset()
+        self.has_copy_failed = False
         self.free_discarded: Callable[[], object] = bool
         self._owner = ref(owner)
         self._reports: dict[Path, str] = {}

@@ -92,6 +92,7 @@ class Renewal:
             disk.rocks.report_background_damage()
             if self._steps is None and self._is_due(disk):
                 self._steps = self._renew(disk, disk.rocks)
+                disk.damaged_files.has_copy_failed = False
             end = monotonic() + _STEP_S
             while self._steps is not None and next(self._steps, False):
                 if monotonic() > end:
@@ -102,6 +103,7 @@ class Renewal:
                 self._warned = error.message
                 log.warning("could not replace the damaged table files yet: %s", error.message)
         self._steps = None
+        disk.damaged_files.has_copy_failed = monotonic() < self._retry_at
         return False
 
     def close(self) -> None:

@@ -7,3 +7,12 @@ from exdbsql.engine.database import Database as Engine
 def storage_state(engine: Engine) -> str:
     """Return HEALTHY, FULL or DAMAGED."""
     return DAMAGED if engine.disk.damage or engine.unreadable else FULL if engine.disk.shortage else HEALTHY
+
+
+def repairs_itself(engine: Engine) -> bool:
+    """Whether a copy or a checkpoint is about to replace each damaged file."""
+    disk = engine.disk
+    left = set(disk.damaged_files.paths) - disk.damaged_files.awaiting_checkpoint
+    if left and disk.is_open and not disk.damaged_files.has_copy_failed:
+        left -= set(disk.rocks.damaged_paths())
+    return not (left or engine.unreadable)

@@ -72,6 +72,19 @@ def test_damage_that_no_snapshot_removes_causes_few_snapshots():
     assert world.events.count(Repaired) == ATTEMPTS
 
 
+@pytest.mark.parametrize(("period", "snapshots"), [(1, 1), (1000, 0)])
+def test_a_node_that_replaces_its_own_files_takes_a_snapshot_only_if_it_is_blocked(period, snapshots):
+    world, leader, follower, _ = settled(0)
+    world.damage(follower, period)
+    follower.replica.core.repair.is_local = True
+    world.write(leader, 3)
+    world.run_until(world.now + 5000)
+    assert world.events.count(Repaired) == snapshots and len(follower.machine.applied) == 3
+    follower.replica.core.repair.is_local = False
+    world.settle()
+    assert world.events.count(Repaired) == 1
+
+
 def test_uncommitted_entries_before_damage_in_the_log_prevent_no_election():
     world, leader, follower = settled(2)
     world.cut.add((leader.id, follower.id))

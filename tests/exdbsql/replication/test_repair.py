@@ -160,6 +160,21 @@ def test_stale_plans_do_not_keep_a_replaced_file(cluster):
         eventually(lambda: not path.exists())
 
 
+def test_damage_that_has_lost_no_data_needs_no_snapshot(cluster, monkeypatch):
+    disk, core = cluster.database.engine.disk, cluster.made.node(cluster.victim)._runtime.replica.core
+    requests, switch_to = [], disk.switch_to
+
+    def switch_after_a_tick(successor):
+        eventually(lambda: core.health.storage == "damaged")
+        switch_to(successor)
+
+    monkeypatch.setattr(core.repair, "_ask", requests.append)
+    monkeypatch.setattr(disk, "switch_to", switch_after_a_tick)
+    disk.damaged_files.report(disk.files / disk.rocks.files()[0].name, "a table file is damaged")
+    eventually(lambda: not disk.damage)
+    assert requests == []
+
+
 START_DAMAGE = {
     "table file": lambda cluster: cluster.flip("0*.tables/*.sst", "t1000"),
     "missing file": lambda cluster: next(cluster.folder.glob("0*.tables/*.sst")).unlink(),
