@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.cluster.core.delivery_watch import DeliveryWatch
 from exdbsql.cluster.core.health_states import HEALTHY, STALLED, STATES
-from exdbsql.cluster.core.judge import Judge
+from exdbsql.cluster.core.judge import PROBATION_MS, Judge
 from exdbsql.cluster.core.messages import HealthReport, Judgement
 from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER
 from exdbsql.cluster.core.ready import HealthChanged
@@ -41,6 +41,7 @@ class Health:
         reports: the latest report of each follower, or of the leader.
         judgements: those of the latest leader, for the members that are not healthy. The dict is never modified.
         progressed_ms: the host's time of the last tick, or of the last progress of the work that prevents ticks.
+        stalled_at_ms: the host's time at which this node was last stalled. Its judgements may be older than that.
         uses_advisory_locks: the host sets it. Otherwise a site reports only changes, because its link may be metered.
         is_in_doubt: this node may have lost its locks without knowing it.
         is_left_behind: the others have continued without this node for `PATIENCE_MS`.
@@ -53,6 +54,7 @@ class Health:
         self.reports: dict[int, HealthReport] = {}
         self.judgements: dict[int, Judgement] = {}
         self.progressed_ms = -1
+        self.stalled_at_ms: int | None = None
         self.uses_advisory_locks = self.is_in_doubt = self.is_left_behind = False
         self._absent_since_ms: int | None = None
         self.saves = SaveTimes()
@@ -67,7 +69,11 @@ class Health:
         """The state of a connected member, or of this node at its last tick."""
         judgement = self.judgements.get(node_id)
         judged = HEALTHY if judgement is None else judgement.state
-        return max(judged, self.storage, key=STATES.index) if node_id == self.core.id else judged
+        if node_id != self.core.id:
+            return judged
+        if self.stalled_at_ms is not None and self.core.clock_ms < self.stalled_at_ms + PROBATION_MS:
+            return STALLED
+        return max(judged, self.storage, key=STATES.index)
 
     def is_stalled(self, now_ms: int) -> bool:
         """Whether this node has made no progress for too long. A disk that is always slow gets more time."""

@@ -34,6 +34,7 @@ class LongWork:
             health.progressed_ms = now_ms
         is_stalled = health.is_stalled(now_ms)
         if is_stalled:
+            health.stalled_at_ms = now_ms
             health.note_absence(now_ms, c.rule.is_quorum(c.configuration, c.present))
         if c.leader is None or c.phase not in IN_CLUSTER or not c.persistence.has_saved_term:
             return []

@@ -371,9 +371,9 @@ class ClusterNode:
 
     def refuse_if_left_behind(self) -> None:
         """Raise NoQuorumError if this node has been sick for so long that its clients should turn to the others."""
-        if self._listener.runtime.replica.core.health.is_left_behind:
+        if self._listener.runtime.replica.core.health.is_left_behind and (state := self.health()) != HEALTHY:
             raise NoQuorumError(
-                f"node {self.node_id} is {self.health()}, and the other nodes continue without it",
+                f"node {self.node_id} is {state}, and the other nodes continue without it",
                 hint="Connect to another node, and run the transaction again.",
             )
 

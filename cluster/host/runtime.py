@@ -180,6 +180,7 @@ class Runtime:
             self.replica = resumed.replica
             self.replica.come_back()
         self.status: ReplicaStatus = self.replica.status()
+        self._logged_health: dict[int, str] = {}
         if self.status.divergence is not None:
             machine.diverged()
         self.silences: dict[int, float] = {}
@@ -462,9 +463,11 @@ class Runtime:
 
     def _follow_health(self, status: ReplicaStatus) -> None:
         for node_id, state in status.health.items():
-            if state != self.status.health.get(node_id, HEALTHY) and self.node_id in (node_id, status.leader):
-                level = logging.INFO if state in (HEALTHY, CATCHING_UP) else logging.WARNING
-                log.log(level, "node %d is %s", node_id, state)
+            logged = self._logged_health.get(node_id, HEALTHY)
+            is_routine = (logged, state) == (HEALTHY, CATCHING_UP)  # as after each restart
+            if state != logged and self.node_id in (node_id, status.leader) and not is_routine:
+                self._logged_health[node_id] = state
+                log.warning("node %d is %s", node_id, state)
         for node_id in status.lost:
             self.apply_wait.give_up(node_id)
 

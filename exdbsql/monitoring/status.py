@@ -1,4 +1,4 @@
-"""Collects the status of a database. Any thread may do so. It takes no lock and never waits for the network."""
+"""Collects the status of a database. Any thread may do so. It never waits for the network or a hung disk."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from time import time
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.backup.source import BackupSource
+from exdbsql.cluster.core.health_states import STALLED
 from exdbsql.cluster.features import VERSION
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
@@ -161,7 +162,7 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
         return
     unshipped: dict[str, dict[int, int]] = {}
     if database.replication is not None:
-        for (table, node_id), count in database.replication.node.exchange.unshipped().items():
+        for (table, node_id), count in _unshipped(database.engine, database.replication.node).items():
             unshipped.setdefault(table, {})[node_id] = count
     for store in sorted(database.engine.tables.values(), key=lambda store: split_name(store.name)):
         its_database, schema, name = split_name(store.name)
@@ -182,6 +183,15 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
             yield TableStatus(
                 *identity, None, None, None, {}, place, None, on_conflict=policy, strict_conflicts=is_strict
             )
+
+
+def _unshipped(engine: Engine, node: ClusterNode) -> dict[tuple[str, int], int]:
+    """Counting needs the commit lock, which a hung write can hold."""
+    while engine.commit_lock.locked():
+        if node.health() == STALLED:
+            return {}
+        engine.exchange.pause()
+    return node.exchange.unshipped()
 
 
 def _disk_bytes(store: TableStore) -> int | None:

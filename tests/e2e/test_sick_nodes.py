@@ -2,6 +2,7 @@
 
 import os
 from contextlib import ExitStack, closing, suppress
+from http.client import HTTPConnection
 
 import psycopg
 import pytest
@@ -45,6 +46,12 @@ def sick_and_healthy(cluster, role):
 def writable_node(cluster, *nodes):
     with cluster.connect(*nodes, target_session_attrs="read-write", connect_timeout=5) as connection:
         return cluster.client_ports.index(connection.info.port)
+
+
+def metrics(cluster, node):
+    with closing(HTTPConnection("127.0.0.1", cluster.http_ports[node], 30)) as scraper:
+        scraper.request("GET", "/metrics")
+        return scraper.getresponse().read()
 
 
 def migrate(cluster, node):
@@ -101,10 +108,13 @@ def test_a_node_without_progress_counts_as_lost(cluster, fault, role):
             if fault == "hung disk":
                 with pytest.raises(psycopg.OperationalError, match="is stalled|closed the connection"):
                     cluster.sql(sick, "SELECT n FROM counter")
+                assert b'exdbsql_health{state="stalled"} 1.0' in metrics(cluster, sick)
         with pytest.raises(psycopg.OperationalError):
             holder.commit()
     check_return(cluster, sick, healthy)
     assert cluster.sql(sick, "SELECT n, (SELECT count(*) FROM event) FROM counter") == [(1, 1)]
+    if fault == "hung disk":
+        eventually(lambda: f"node {sick} is healthy" in cluster.log(sick))
 
 
 @pytest.mark.soak
