@@ -107,6 +107,17 @@ def migrate(connection):
     return version
 
 
+def write(cluster, node, statement, parameters=None):
+    """Retry as the application does. On an overloaded machine, a node can fall behind without a fault."""
+    for _ in range(2):
+        try:
+            return cluster.sql(node, statement, parameters)
+        except psycopg.OperationalError as error:
+            print(f"repeating {statement}: {error}")
+            cluster.wait_healthy([node])
+    return cluster.sql(node, statement, parameters)
+
+
 def strike_one(cluster, application, fault, node):
     with cluster.fault(fault, node):
         time.sleep(FAULT_S)
@@ -127,9 +138,9 @@ def return_over_slow_link(cluster, application, fault, node):
     with cluster.fault("kill", node):
         application.wait_for_progress()
         for _ in range(40):
-            cluster.sql(other, "INSERT INTO attachment VALUES (%b)", [os.urandom(500_000)])
+            write(cluster, other, "INSERT INTO attachment VALUES (%b)", [os.urandom(500_000)])
     strike_one(cluster, application, fault, node)
-    cluster.sql(other, "TRUNCATE attachment")
+    write(cluster, other, "TRUNCATE attachment")
 
 
 def damage(cluster, application, fault, node):
@@ -152,8 +163,8 @@ def flip_and_await_repair(cluster, fault, node):
 
 
 def write_large_row(cluster, application, fault, node):
-    cluster.sql(node, "INSERT INTO attachment VALUES (%b)", [os.urandom(60_000_000)])
-    cluster.sql(node, "TRUNCATE attachment")
+    write(cluster, node, "INSERT INTO attachment VALUES (%b)", [os.urandom(60_000_000)])
+    write(cluster, node, "TRUNCATE attachment")
 
 
 STRIKES = dict.fromkeys(FAULTS, strike_one) | {
