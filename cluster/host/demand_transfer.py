@@ -11,6 +11,8 @@ import logging
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.cluster.host.leader_transfer import has_long_work
+
 if TYPE_CHECKING:
     from exdbsql.cluster.host.runtime import Runtime
 
@@ -53,7 +55,7 @@ class Demand:
 def follow_demand(runtime: "Runtime", demand: Demand, now: float) -> None:
     """Transfer leadership if that is due. Call it about ten times a second."""
     server, status = runtime.locks.service.server, runtime.status
-    if server is None or runtime.ready_loop.strand.fibers is None or not status.ready:
+    if server is None or runtime.ready_loop.strand.fibers is None or not status.ready or has_long_work(runtime):
         return
     node_id, members = demand.dominant(server.requests, now), runtime.members()
     if node_id is None or node_id == runtime.node_id or not runtime.replica.core.configuration.rank(node_id):

@@ -5,8 +5,8 @@ releases the GIL. A leader acts twice for each commit of another node, so its de
 its delay and reports it, and a delayed leader transfers to a member that is not delayed. If all nodes are delayed, the
 leader stays. No samples are taken while the local application commits, because they would measure those commits. To
 prevent flapping, the leader must be delayed for :data:`WINDOWS` consecutive windows, the successor must be much less
-delayed, and a node transfers at most once in :data:`REST_S`. A large commit delays the nodes in turn, so it causes no
-transfer.
+delayed, and a node transfers at most once in :data:`REST_S`. A large commit or a migration delays the nodes in turn, so
+it causes no transfer. A node that is busy with one could also miss the time to reclaim its advisory locks.
 
 **Reachability.** If the link between the leader and one of two followers fails, that follower has a quorum of
 connections but can neither commit nor win an election. With the third node as leader, all can commit.
@@ -122,6 +122,12 @@ class GilContention:
         return -max(fit)[2]
 
 
+def has_long_work(runtime: "Runtime") -> bool:
+    """Whether a leader knows of a large commit or a migration. A transfer that only gains speed then waits."""
+    server = runtime.locks.service.server
+    return runtime.replica.core.health.pause_ms > 0 or (server is not None and server.table.has_ddl_locks())
+
+
 class ContentionTransfer:
     """Transfers leadership under GIL contention. Used only in the listener thread.
 
@@ -143,7 +149,7 @@ class ContentionTransfer:
         for node_id in runtime.connected():
             runtime.send_control(node_id, [GIL_CONTENTION, self.contention.percent])
         status = runtime.status
-        if status.role != "leader" or not status.ready or runtime.replica.core.health.pause_ms:
+        if status.role != "leader" or not status.ready or has_long_work(runtime):
             return
         others = status.present - {runtime.node_id}
         voters = [(m.node_id, m.rank) for m in status.members if m.node_id in others and m.rank]

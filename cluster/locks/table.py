@@ -30,6 +30,7 @@ from exdbsql.schema.base.lock_modes import (
     PROBE,
     RELATIONS,
     ROW_LOCKS,
+    SHARE_UPDATE_EXCLUSIVE_LOCK,
     STRONG,
     UNREPORTED,
 )
@@ -325,6 +326,10 @@ class LockTable:
         held = [keys for hold, keys in self._held.get(RELATIONS, {}).items() if hold[1] & STRONG]
         awaited = [one.keys for first in self._waiting.values() for one in (first, *first.rest) if one.is_strong]
         return set().union(*held, *awaited)
+
+    def has_ddl_locks(self) -> bool:
+        """Whether a table is locked in a mode that DDL takes, which includes that of CREATE INDEX CONCURRENTLY."""
+        return any(mode & (STRONG | SHARE_UPDATE_EXCLUSIVE_LOCK) for _, mode, _ in self._held.get(RELATIONS, ()))
 
     def blockers(self, owner: Owner) -> list[Owner]:
         """The owners that hold a lock for which an owner waits, or wait for one ahead of it."""

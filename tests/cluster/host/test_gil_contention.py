@@ -3,7 +3,9 @@
 import threading
 from pathlib import Path
 
-from exdbsql.cluster.host.leader_transfer import FRESH_S, REST_S, SAMPLES, WINDOWS, GilContention
+from exdbsql.cluster.host.leader_transfer import FRESH_S, REST_S, SAMPLES, WINDOWS, GilContention, has_long_work
+from exdbsql.cluster.locks.table import LockRequest
+from exdbsql.schema.base.lock_modes import RELATIONS, SHARE_UPDATE_EXCLUSIVE_LOCK
 from waiting import eventually
 
 from ..host_clusters import cluster
@@ -61,8 +63,16 @@ def test_commits_go_on_while_the_leadership_moves(tmp_path: Path) -> None:
         contention.sample = lambda: True  # type: ignore[method-assign]
         for other in others:  # on a busy machine they would say that they are late, too
             other.sample = lambda: False  # type: ignore[method-assign]  # as above, on one object alone
+        migration = LockRequest((writer, 1), RELATIONS, {1}, SHARE_UPDATE_EXCLUSIVE_LOCK)
+        made.nodes[writer].node.locks.acquire([migration])
+        runtime = made.nodes[former].node._runtime
+        eventually(lambda: has_long_work(runtime), "the migration's lock")
         contention.percent, contention._windows = 100, WINDOWS
         contention.hear(to, 0, 2.0**40)
+        ticks = runtime._ticks
+        eventually(lambda: runtime._ticks > ticks + 10, "chances to transfer")
+        assert runtime.status.leader == former
+        made.nodes[writer].node.locks.release(migration.owner)
         eventually(lambda: made.nodes[writer].node.status().leader == to, "another leader")
         before = len(results)
         eventually(lambda: len(results) > before + 20, "commits under it")
