@@ -10,7 +10,7 @@ def test_the_node_that_has_lost_its_locks_takes_no_clients(tmp_path):
     with cluster(tmp_path) as made:
         nodes = [hosted.node for hosted in made.nodes.values()]
         for node in nodes:
-            node.watch_storage(lambda: DAMAGED)
+            node.watch_storage(lambda: DAMAGED, repairs_itself=lambda: False)
 
         def only_the_lost_node_refuses():
             refusing = {node.node_id for node in nodes if not node.wants_clients()}

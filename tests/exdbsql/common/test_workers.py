@@ -28,8 +28,10 @@ def test_one_thread_works_in_order_and_through_to_the_end() -> None:
 
 
 def test_no_more_threads_than_work_and_no_more_than_allowed() -> None:
-    before = threading.active_count()
-    workers = Workers(3, "test")
+    def threads() -> int:
+        return sum(thread.name == "exdbsql-counted" for thread in threading.enumerate())
+
+    workers = Workers(3, "counted")
     started = threading.Semaphore(0)
     go_on = threading.Event()
 
@@ -40,14 +42,14 @@ def test_no_more_threads_than_work_and_no_more_than_allowed() -> None:
     for expected in (1, 2, 3):
         workers.submit(block)
         assert started.acquire(timeout=PATIENT_S)  # whoever is blocked keeps nobody else waiting
-        assert threading.active_count() == before + expected
+        assert threads() == expected
     workers.submit(block)
-    assert threading.active_count() == before + 3
+    assert threads() == 3
     assert not started.acquire(blocking=False)
     go_on.set()
     assert started.acquire(timeout=PATIENT_S)
     workers.end(wait=True)
-    assert threading.active_count() == before
+    assert threads() == 0
 
 
 class _Arrival(SimpleQueue[Work | None]):

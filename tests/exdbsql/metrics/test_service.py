@@ -10,12 +10,16 @@ import pytest
 from http_client import get, metric, readiness
 
 import exdbsql
+from exdbsql import Database, Dictionary
 from exdbsql.api import open_durable
 from exdbsql.backup.information import ScheduleStatus
+from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.log import wal
 from exdbsql.metrics import connection, serve_http
+from exdbsql.metrics.prometheus import exposition
 from exdbsql.metrics.routes import PAGE_FILES
 from exdbsql.metrics.service import MAX_CONNECTIONS
+from exdbsql.monitoring.status import database_status
 
 ROOT = Path(__file__).parents[3]
 
@@ -143,3 +147,16 @@ def test_the_page_files_are_package_data():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     (pattern,) = project["tool"]["setuptools"]["package-data"]["exdbsql.metrics"]
     assert {path.name for path in (ROOT / "exdbsql/metrics").glob(pattern)} == {name for name, _ in PAGE_FILES.values()}
+
+
+@pytest.mark.parametrize(
+    ("state", "causes"), [("healthy", []), ("full", ["shortage"]), ("damaged", ["shortage", "damage"])]
+)
+def test_exactly_one_state_of_health_is_set(state, causes):
+    with Database("sick", Engine(Dictionary())) as database:
+        vars(database.engine.disk).update(dict.fromkeys(causes, "a fault"))
+        lines = exposition(database_status(database)).decode().splitlines()
+    assert {line for line in lines if line.startswith("exdbsql_health{")} == {
+        f'exdbsql_health{{state="{one}"}} {float(one == state)}'
+        for one in ("healthy", "full", "slow", "catching up", "damaged", "stalled")
+    }

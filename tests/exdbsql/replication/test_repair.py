@@ -110,10 +110,12 @@ def cluster(tmp_path, monkeypatch):
 
 def test_a_leader_that_meets_damage_in_a_snapshot(cluster, caplog):
     made = cluster.made
-    leader = made.node(cluster.leader)._runtime.replica
-    leader.tick = lambda now_ms, tick=leader.tick: (tick(now_ms), leader.transfer_leadership(cluster.victim))
+    peers = [made.node(one)._runtime.replica for one in (cluster.leader, cluster.other)]  # either may lead by now
+    for peer in peers:
+        peer.tick = lambda now_ms, peer=peer, tick=peer.tick: (tick(now_ms), peer.transfer_leadership(cluster.victim))
     eventually(lambda: made.node(cluster.victim).status().leader == cluster.victim)
-    del leader.tick
+    for peer in peers:
+        del peer.tick
     cluster.flip("0*.tables/*.sst", "t1000")
     made.crash(cluster.other)
     shutil.rmtree(made.folder / str(cluster.other) / f"node-{cluster.other}")
