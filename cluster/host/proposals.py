@@ -133,8 +133,9 @@ class Proposals:
         if self._replica.withdraw(number):
             return definite(f"{why}; the transaction was not sent to any node")
         config = self._replica.config
+        name = transaction_id(Origin(config.node_id, config.incarnation, number))
         return CommitOutcomeUnknownError(
             f"whether the transaction was committed is not known: {why}",
-            transaction_id=transaction_id(Origin(config.node_id, config.incarnation, number)),
-            hint="Call transaction_status(transaction_id) when the cluster is available again.",
+            transaction_id=name,
+            hint=f"Run SHOW TRANSACTION STATUS '{name}' on a node that has a quorum.",
         )

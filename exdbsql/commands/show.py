@@ -20,6 +20,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from exdbsql.cluster.core.health_states import STALLED
 from exdbsql.cluster.information import ExchangeReport, MemberInfo, QuorumReport
 from exdbsql.commands.cluster_calls import NodeCalls, SessionWait
 from exdbsql.commands.configuration.setting_definitions import OF_TRANSACTION, shown_name
@@ -339,7 +340,7 @@ def _have_forgotten(report: QuorumReport, state: str) -> bool:
 def _may_write(calls: NodeCalls, state: str, *, has_quorum: bool) -> str:
     if state in ("detached", "diverged", "stopped") and calls.replication.is_detached:  # by its own wish
         return "on this node alone"
-    return "yes" if has_quorum and state == "ready" else "no"
+    return "yes" if has_quorum and state == "ready" and calls.replication.node.health() != STALLED else "no"
 
 
 def _unshipped(session: CommandSession) -> Answer:

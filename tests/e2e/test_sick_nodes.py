@@ -109,6 +109,7 @@ def test_a_node_without_progress_counts_as_lost(cluster, fault, role):
                 with pytest.raises(psycopg.OperationalError, match="is stalled|closed the connection"):
                     cluster.sql(sick, "SELECT n FROM counter")
                 assert b'exdbsql_health{state="stalled"} 1.0' in metrics(cluster, sick)
+                assert ("can write to replicated tables", "no") in cluster.sql(sick, "SHOW CLUSTER")
         with pytest.raises(psycopg.OperationalError):
             holder.commit()
     check_return(cluster, sick, healthy)

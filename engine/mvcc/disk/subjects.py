@@ -7,6 +7,7 @@ from exdbsql.engine.disk.key_space import PREFIX_BYTES
 from exdbsql.engine.mvcc.disk.dots import DiskDots
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.schema.base.stored_names import bare_name
 
 
 class _Database(Protocol):
@@ -20,8 +21,8 @@ def subject_of(reference: Callable[[], _Database | None], key: bytes) -> str:
         if isinstance(store, DiskStore):
             contents, dots = store._contents, store.distributed
             if contents.rows.number == number or (isinstance(dots, DiskDots) and dots._space.space.number == number):
-                return f'table "{store.name}"'
+                return f'table "{bare_name(store.name)}"'
             for index in store.secondary_indexes():
                 if (space := contents.spaces.get(index)) is not None and space.number == number:
-                    return f'index "{index.name}" of table "{store.name}"'
+                    return f'index "{bare_name(index.name)}" of table "{bare_name(store.name)}"'
     return ""
