@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from exdbsql.engine.compat import text_ddl
 from exdbsql.engine.database import Database
-from exdbsql.engine.ddl.definitions import install_schema_change
+from exdbsql.engine.ddl.definitions import SchemaChange, install_schema_change
 from exdbsql.engine.ddl.in_doubt_commits import prepare_with_ddl_again
 from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.durability.gathering import Gathering
@@ -144,9 +144,11 @@ class Replay:
             parts = [self._parts.pop((resolved.rehearsal, number)) for number in range(sum(resolved.parts))]
             resolved = with_parts(resolved, parts)
         with database.commit_lock:
-            schema_change = prepare_schema_change(database, resolved, self._written(changes))
-            install_schema_change(database, schema_change)
+            self._install(prepare_schema_change(database, resolved, self._written(changes)))
         self._publish(self._changes(changes), dots)
+
+    def _install(self, schema_change: SchemaChange) -> None:
+        install_schema_change(self._database, schema_change)
 
     def _text(
         self, _: int, texts: Sequence[str], sequences: Sequence[Any], changes: Sequence[Any], dots: Sequence[Any]

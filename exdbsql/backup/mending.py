@@ -2,17 +2,21 @@
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from operator import itemgetter
 from typing import Any
 
 from exdbsql.backup.trial_recovery import SMALL
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.definitions import SchemaChange
 from exdbsql.engine.durability.logged_parts import LoggedParts
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.log.unapplied import describe
 from exdbsql.engine.mvcc.batches import CACHED_ROWS
+from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.disk.copies import row_batches
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -20,12 +24,24 @@ from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.engine.txn.foreign_key_checks import validate_rows
 from exdbsql.schema.base.copies import replace
-from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.errors import ConflictError, Error, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.partition_tree import subtree_of
-from exdbsql.schema.model.table import Column
+from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
+
+
+class _CheckedReplay(Replay):
+    def _install(self, schema_change: SchemaChange) -> None:
+        """A lost commit may have filled the columns of a new primary key. No backup with a NULL key would load."""
+        for store in filter(None, map(schema_change.stores.get, schema_change.touched)):
+            is_rebuilt = store is not self._database.tables_by_id.get(store.definition.id)
+            if is_rebuilt and store.primary is not None and any(map(store.primary.is_null, store.rows_at())):
+                raise OperationalError(
+                    f'the primary key of table "{store.name}" would be NULL', sqlstate=DATA_CORRUPTED
+                )
+        super()._install(schema_change)
 
 
 class MendedEngine(Engine):
@@ -42,7 +58,7 @@ class MendedEngine(Engine):
 
     def play_after_loss(self, records: Iterable[bytes | None]) -> None:
         """Apply each record that still fits. None stands for lost ones."""
-        replay, parts, skipped = Replay(self), LoggedParts(self.disk), Counter[str]()
+        replay, parts, skipped = _CheckedReplay(self), LoggedParts(self.disk), Counter[str]()
         for record in records:
             self._lacks_commits |= record is None or bool(skipped)
             try:
@@ -51,9 +67,9 @@ class MendedEngine(Engine):
             except Exception as problem:
                 if self.failure or (isinstance(problem, OperationalError) and problem.sqlstate[:2] in ("53", "58")):
                     raise
-                is_unknown = isinstance(problem, KeyError)
-                skipped["their table or an earlier part is missing" if is_unknown else describe(problem)] += 1
-                replay = Replay(self)
+                is_unknown = isinstance(problem, KeyError | ConflictError)
+                skipped["they depend on a lost commit" if is_unknown else describe(problem)] += 1
+                replay = _CheckedReplay(self)
         self.losses += [f"{count:,} later commits are left out: {cause}" for cause, count in skipped.items()]
 
     def publish(self, changes: Changes, position: int, *arguments: Any, **options: Any) -> None:
@@ -73,17 +89,20 @@ class MendedEngine(Engine):
         self._advance_sequences()
         self._number_rows()
         self._invalidate_foreign_keys()
+        if self._lacks_commits:
+            tables = {name: self._relaxed(table) for name, table in self.dictionary.tables.items()}
+            self.dictionary = self.dictionary.changed(tables=tables)
+
+    def _values(self, table: Table, column: str) -> Iterator[Any]:
+        for part in subtree_of(self.dictionary, table):
+            yield from map(itemgetter(part.column_index(column)), self.tables[part.name].rows_at().values())
 
     def _advance_sequences(self) -> None:
         for sequence in self.dictionary.sequences.values():
             if sequence.owned_by is None or sequence.cycle or sequence.owned_by[0] not in self.tables:
                 continue
             name, column = sequence.owned_by
-            values = (
-                row[table.column_index(column)]
-                for table in subtree_of(self.dictionary, self.dictionary.tables[name])
-                for row in self.tables[table.name].rows_at().values()
-            )
+            values = self._values(self.dictionary.tables[name], column)
             used = (one for one in values if type(one) is int and sequence.minimum <= one <= sequence.maximum)
             last = (max if sequence.increment > 0 else min)(used, default=None)
             upcoming = self.sequences.upcoming.get(sequence.id, sequence.start)
@@ -112,6 +131,37 @@ class MendedEngine(Engine):
                         f'table "{store.name}": foreign key "{name}" is now NOT VALID, because it refers to lost rows'
                     )
         self.dictionary = self.dictionary.changed(tables=tables)
+
+    def _relaxed(self, table: Table) -> Table:
+        """A lost commit may have corrected rows for a later constraint. The replay does not validate that again."""
+        columns, checks = list(table.columns), list(table.checks)
+        for at, column in enumerate(columns):
+            if column.not_null and any(value is None for value in self._values(table, column.name)):
+                columns[at] = replace(column, not_null=False)
+                self.losses.append(
+                    f'table "{table.name}": column "{column.name}" now allows NULL, which outdated rows have'
+                )
+        for at, check in enumerate(checks):
+            is_lasting = check.is_valid and not compiler().check_is_volatile(self.dictionary, table, check)
+            if is_lasting and self._has_row(table, f"NOT ({check.expression})"):
+                checks[at] = replace(check, is_valid=False)
+                self.losses.append(
+                    f'table "{table.name}": check "{check.name}" is now NOT VALID, because outdated rows violate it'
+                )
+        return replace(table, columns=tuple(columns), checks=tuple(checks))
+
+    def _has_row(self, table: Table, condition: str) -> bool:
+        """Whether a condition holds or fails for a row of a table or its partitions."""
+        for part in subtree_of(self.dictionary, table):
+            try:
+                holds = compiler().condition_function(condition, self, part)
+                if any(map(with_known_errors("a constraint", holds), self.tables[part.name].rows_at().values())):
+                    return True
+            except OperationalError:
+                raise
+            except Error:
+                return True
+        return False
 
 
 def _check_columns(store: TableStore, rows: Iterable[Row]) -> None:

@@ -104,9 +104,10 @@ def _data_directory(path: Path) -> Path:
 
 
 def _replay(engine: MendedEngine, files: ReadableFiles, checkpoint: Path, cursor: _Cursor) -> None:
-    damage: list[str] = []
-    total = sum(1 for _ in ReadableFiles(checkpoint, damage).log())
-    if damage or engine.losses:
+    """Only a loss before a record excuses its failure. The incomplete last write of a crash does not."""
+    is_readable = [record is not None for record in ReadableFiles(checkpoint, []).log()]
+    total = sum(is_readable)
+    if engine.losses or not all(is_readable[:total]):
         engine.play_after_loss(files.log())
     else:
         Replay(engine).play_all(map(read, filter(None, files.log())), partial(cursor.before_record, total=total))

@@ -7,6 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.backup.salvage import salvage
+from exdbsql.engine.log.wal import framed
 from exdbsql.engine.mvcc.table import TableStore
 
 
@@ -43,6 +44,14 @@ def test_the_backup_ends_before_the_failing_record(folder, tmp_path, monkeypatch
     assert (failure, omitted) == ("cannot apply log record 4 after the checkpoint: ZeroDivisionError: a defect", 2)
     assert restored(tmp_path / "saved") == [1, 2]
     assert files(folder) == before
+
+
+def test_an_incomplete_last_write_does_not_excuse_the_failing_record(folder, tmp_path, monkeypatch):
+    with max(folder.glob("*.wal")).open("ab") as segment:
+        segment.write(framed(bytes(50))[:30])
+    monkeypatch.setattr(TableStore, "apply_many", fail)
+    assert salvage(folder, tmp_path / "saved").omitted == 2
+    assert restored(tmp_path / "saved") == [1, 2]
 
 
 def test_a_sound_directory_is_saved_whole(folder, tmp_path):

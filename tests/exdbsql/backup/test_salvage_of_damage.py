@@ -98,6 +98,40 @@ def test_commits_behind_lost_ones(folder):
         assert 'do not fit the columns of table "u"' in losses
 
 
+@pytest.mark.parametrize("is_partitioned", [False, True])
+def test_constraints_that_a_lost_commit_made_possible(folder, is_partitioned):
+    run(
+        folder,
+        "CREATE TABLE t (id int CHECK (id > 0), v text, n int)" + " PARTITION BY LIST (id)" * is_partitioned,
+        *["CREATE TABLE part PARTITION OF t DEFAULT"] * is_partitioned,
+        "INSERT INTO t VALUES (1, NULL, 0), (2, '', 1)",
+        "UPDATE t SET v = 'lost value', n = 1",
+        "ALTER TABLE t ALTER v SET NOT NULL, ADD CHECK (v <> ''), ADD CHECK (1 / n = 1)",
+    )
+    spoil(*folder.glob("*.wal"), b"lost value")
+    with salvaged(folder) as (query, losses):
+        assert query("SELECT count(*), count(v) FROM t") == [(2, 1)]
+        assert query("SELECT DISTINCT attnotnull FROM pg_attribute WHERE attname = 'v'") == [(False,)]
+        assert query("SELECT DISTINCT conname FROM pg_constraint WHERE convalidated") == [("t_id_check",)]
+        assert 'column "v" now allows NULL' in losses and '"t_v_check" is now NOT VALID' in losses
+
+
+@pytest.mark.parametrize("storage", ["memory", "disk"])
+@pytest.mark.parametrize("key", ["a", "b, a"])
+def test_a_primary_key_that_a_lost_commit_made_possible(folder, key, storage):
+    run(
+        folder,
+        f"CREATE TABLE t (a int, b int, v text) WITH (storage = {storage})",
+        "INSERT INTO t VALUES (NULL, 0), (2, 0)",
+        "UPDATE t SET a = 1, v = 'lost value' WHERE a IS NULL",
+        f"ALTER TABLE t ADD PRIMARY KEY ({key})",
+    )
+    spoil(*folder.glob("*.wal"), b"lost value")
+    with salvaged(folder) as (query, losses):
+        assert query("SELECT a FROM t ORDER BY a") == [(2,), (None,)]
+        assert 'the primary key of table "t" would be NULL' in losses
+
+
 def test_lost_definitions(folder):
     run(folder, "CREATE TABLE the_table ()", "CHECKPOINT")
     spoil(*folder.glob("*.checkpoint"), b"the_table")
