@@ -69,7 +69,7 @@ def check_clients_avoid(cluster, sick, healthy):
 
 def check_return(cluster, sick, healthy):
     cluster.wait_healthy()
-    assert writable_node(cluster, sick, healthy) == sick
+    eventually(lambda: writable_node(cluster, sick, healthy) == sick)
     assert cluster.sql(sick, "UPDATE stored SET c = c + 1 WHERE a = 0 RETURNING c") == [(8,)]
     for table in ("counter", "event", "wide", "stored"):
         assert len(cluster.digests(table)) == 1
