@@ -123,9 +123,11 @@ class GilContention:
 
 
 def has_long_work(runtime: "Runtime") -> bool:
-    """Whether a leader knows of a large commit or a migration. A transfer that only gains speed then waits."""
-    server = runtime.locks.service.server
-    return runtime.replica.core.health.pause_ms > 0 or (server is not None and server.table.has_ddl_locks())
+    """Whether a leader knows of a large commit, a migration or a snapshot. A transfer for speed then waits."""
+    core, server = runtime.replica.core, runtime.locks.service.server
+    if core.repair.transfers or any(one.transfer for one in core.leading.progress.values()):
+        return True  # a successor would send the snapshot from its beginning
+    return core.health.pause_ms > 0 or (server is not None and server.table.has_ddl_locks())
 
 
 class ContentionTransfer:
@@ -151,7 +153,7 @@ class ContentionTransfer:
         status = runtime.status
         if status.role != "leader" or not status.ready or has_long_work(runtime):
             return
-        others = status.present - {runtime.node_id}
+        others = set(filter(runtime.replica.core.health.judge.is_fit, status.present - {runtime.node_id}))
         voters = [(m.node_id, m.rank) for m in status.members if m.node_id in others and m.rank]
         successor = self.contention.successor(voters, now)
         if successor is not None:

@@ -11,6 +11,7 @@ from exdbsim.world import TIMING
 from exdbsql.cluster.core.phases import NOBODY, NORMAL
 from exdbsql.cluster.core.ready import Blocked, Refused, Repaired, RepairPostponed
 from exdbsql.cluster.core.repair import ATTEMPTS, LOG_FACTOR
+from exdbsql.cluster.host.leader_transfer import has_long_work
 from exdbsql.schema.errors import OperationalError
 
 
@@ -143,6 +144,24 @@ def test_a_node_that_replaces_its_damaged_file_during_the_transfer_applies_again
     del world.deliver
     world.run_until(world.now + 3000)
     assert not leader.replica.core.repair.transfers and Repaired not in world.events
+
+
+@pytest.mark.parametrize("is_repair", [True, False])
+def test_a_snapshot_postpones_a_transfer_of_leadership_for_speed(is_repair):
+    world, leader, follower, _ = settled(0)
+    runtime, deliver = Mock(replica=leader.replica, **{"locks.service.server": None}), world.deliver
+    world.deliver = lambda sender, to, message: getattr(message, "last", False) or deliver(sender, to, message)
+    if is_repair:
+        world.damage(follower, 1000)
+    else:
+        world.crash(follower)
+        world.write(leader, 3 * TIMING["compact_entries"])
+        world.start(follower)
+    world.run_until(world.now + 1500)
+    assert has_long_work(runtime)
+    del world.deliver
+    world.run_until(world.now + 3000)
+    assert not has_long_work(runtime)
 
 
 @pytest.mark.parametrize(("period", "stops"), [(1, True), (1000, False)])
