@@ -117,7 +117,11 @@ class Disk:
         """Raise the error of some work, unless a commit can wait for a file descriptor and do it again."""
         if error.sqlstate != INSUFFICIENT_RESOURCES or not self._is_logged():
             raise error
-        return awaiting_descriptors(work)
+        return awaiting_descriptors(work, self.can_stall)
+
+    def can_stall(self) -> bool:
+        """Whether a shortage may hold up the present commit without a limit, because other nodes take over."""
+        return self.is_applying and not self.is_closing
 
     def _is_logged(self) -> bool:
         return self.is_applying or self.is_committing()
@@ -237,7 +241,7 @@ class Disk:
         """The free space that flushes and small compactions need. None of them writes more than all the data."""
         if (rocks := self._rocks) is None:
             return 0
-        data = rocks.figure("cur-size-all-mem-tables") + self.file_bytes()
+        data = self.unflushed_bytes() + self.file_bytes()
         return _RESERVED_BUFFERS * max(min(rocks.buffers.size, data), _ROOM_TEST_BYTES)
 
     def require_writable(self) -> None:
@@ -266,7 +270,7 @@ class Disk:
         """This has a ticker of its own, because a compaction can wait for the flush."""
         if (rocks := self._rocks) is not None:
             if (failure := rocks.buffers.failure) is not None and failure.errno == ENOSPC:
-                self.reserve.lend("flush")
+                self.reserve.lend("flush", self.unflushed_bytes())
             else:
                 self.reserve.take_back("flush")
             rocks.buffers.resume()
@@ -323,7 +327,10 @@ class Disk:
     def _compact(self, usage: Usage) -> None:
         """The binding does not report a failure, but RocksDB counts it. Unless it is damage, a later call tries again."""
         errors, deletions = self.rocks.figure("background-errors"), usage.deletions
-        with self.reserve.lent("compaction"):
+        loan = self.reserve.surplus()  # only a checkpoint releases the old files
+        if not errors:  # after a failure, the estimate may be too low
+            loan = min(loan, usage.rewritten_bytes(self.rocks.files()) + self.unflushed_bytes())
+        with self.reserve.lent("compaction", loan):
             self.rocks.compact(usage.start, usage.stop)
         self.compactions += 1
         if self.damage or self.rocks.figure("background-errors") == errors:
@@ -380,7 +387,8 @@ class Disk:
     def save(self, folder: Path) -> Inventory:
         """Create a folder with a synced copy of all key spaces."""
         self.delete_released()
-        self.rocks.save(folder)
+        with self.reserve.lent("copy", self._manifest_bytes()):
+            self.rocks.save(folder)
         with self._lock:
             usage = [(number, one.keys, one.size, one.deletions) for number, one in self._usage.items()]
         try:
@@ -388,6 +396,11 @@ class Disk:
             return Inventory(next(self._numbers), usage, list_files(folder))
         except OSError as problem:
             raise disk_error(problem) from None
+
+    def _manifest_bytes(self) -> int:
+        with suppress(OSError):
+            return sum(path.stat().st_size for path in self._files.glob("MANIFEST-*"))
+        return 0
 
     def restore(self, folder: Path, inventory: Inventory, *, is_reader: bool = False) -> None:
         """Open an unused disk with the contents of a saved copy, which stays unchanged.
@@ -398,7 +411,9 @@ class Disk:
             assert self._rocks is None, "the disk is in use"
             self._numbers, self._saved = count(inventory.next_space), folder
             self._usage = {figures[0]: _usage_of(*figures) for figures in inventory.usage}
-            confine_unopened_files(self._open(folder, inventory.files, is_reader))
+            copied = sum(size for name, size, _ in inventory.files if not name.endswith(TABLE_FILE))
+            with self.reserve.lent("opening", 2 * copied):
+                confine_unopened_files(self._open(folder, inventory.files, is_reader))
 
     def obsolete_bytes(self, inventory: Inventory) -> int:
         """Return the size of the table files that only a saved copy still needs."""
@@ -420,6 +435,10 @@ class Disk:
     def file_bytes(self) -> int:
         """Return the size of the current table files."""
         return 0 if self._rocks is None else self._rocks.figure("live-sst-files-size")
+
+    def unflushed_bytes(self) -> int:
+        """Return the size of the write buffers' contents."""
+        return 0 if (rocks := self._rocks) is None else rocks.figure("cur-size-all-mem-tables")
 
     # The end
 

@@ -35,9 +35,20 @@ class Usage:
     is_dropped: bool = False
     unchecked_bytes: int = 0
 
+    def _overlapping(self, files: Sequence[TableFile]) -> list[TableFile]:
+        return [file for file in files if file.first_key < self.stop and file.last_key >= self.start]
+
+    def rewritten_bytes(self, files: Sequence[TableFile]) -> int:
+        """Estimate what a compaction of the range writes."""
+        return sum(
+            file.size
+            for file in self._overlapping(files)
+            if not self.is_dropped or file.first_key < self.start or file.last_key > self.stop
+        )
+
     def is_worth_compacting(self, files: Sequence[TableFile]) -> bool:
         """Whether the garbage justifies a rewrite of the files that overlap the range."""
-        files = [file for file in files if file.first_key < self.stop and file.last_key >= self.start]
+        files = self._overlapping(files)
         file_bytes = sum(file.size for file in files)
         values = sum(self.keys if file.values is None else file.values for file in files)
         share = 1 if self.is_dropped else min(1, self.deletions / max(1, min(self.keys, values)))

@@ -4,8 +4,9 @@
    A cluster node adds a margin for the commits that are in flight.
 2. While less is available, the database has a *shortage*. :mod:`exdbsql.engine.txn.disk_faults` then refuses writes.
 3. A *ballast* file keeps a part of the reserve from other programs, and counts as available. It is small unless the
-   file system is nearly full. It shrinks for a log record that does not fit, and is lent to checkpoints and compactions.
-4. A measurement is valid for `VALID_S`, and for `_VALID_BYTES` of log.
+   file system is nearly full. It shrinks for each write of the log or of a checkpoint that does not fit.
+4. RocksDB and recovery need their room in advance, as a *loan*. Another program may take it, so loans are small.
+5. A measurement is valid for `VALID_S`, and for `_VALID_BYTES` of log.
 """
 
 import logging
@@ -30,15 +31,20 @@ log = logging.getLogger("exdbsql.engine")
 
 BALLAST: Final = "ballast"
 VALID_S: Final = 1.0
+_SHORTAGE_WAIT_S: Final = 0.1
+"""The event loop must not wait long for another thread's disk call, but an old measurement would refuse a write."""
 _VALID_BYTES: Final = 64 << 10
 SMALL_BALLAST: Final = 256 << 10
 _LAST_BALLAST: Final = 64 << 10
 """This part is never lent. Half of it is only for records that cannot wait."""
 _BLOCK_BYTES: Final = 8 << 10
+_METADATA_BYTES: Final = 96 << 10
+"""Each loan includes this much for small files."""
 _NEARLY_FULL_BYTES: Final = 1 << 30
 _MARGIN_BYTES: Final = 64 << 20
 _MARGIN_DIVISOR: Final = 16
 """The margin takes at most this fraction of a small file system."""
+_NEARLY_FULL_DIVISOR: Final = 4
 
 RECOVERY: Final = "recovery"
 """During a loan to this borrower, no write is refused."""
@@ -63,11 +69,15 @@ class Reserve:
     Attributes:
         available: the bytes that were free or in the ballast at the last measurement.
         spare: those beyond the reserve. It is negative during a shortage.
+        data_bytes: the size of all tables, while little space is left.
+        is_nearly_full: whether `spare` is below 1 GB and a quarter of the file system.
         on_shortage: called when a shortage begins.
     """
 
     def __init__(self, disk: "Disk") -> None:
         self.available = self.spare = 1 << 62
+        self.data_bytes = self._checkpoint_bytes = 0
+        self.is_nearly_full = False
         self._measured_at = -VALID_S
         self.on_shortage: Callable[[], object] = bool
         self._disk: Disk = weakref.proxy(disk)
@@ -108,7 +118,7 @@ class Reserve:
     def measure(self) -> None:
         """Apply the rules to the present free space. A fault of the folder is left for the next write to report."""
         was_short = self.spare < 0
-        if self._lock.acquire(blocking=False):  # the event loop must not wait for another thread's disk call
+        if self._lock.acquire(timeout=_SHORTAGE_WAIT_S if was_short else 0):
             try:
                 self._measured_at = monotonic()
                 has_files = self._log is not None or self._disk.is_open
@@ -131,8 +141,10 @@ class Reserve:
             self.available += held + wal.unfinished_bytes
             checkpoint = stored = wal.checkpoint_size + wal.size
             if self.available < _NEARLY_FULL_BYTES + stored:
-                checkpoint = min(stored, self._memory_bytes())
-                wanted += min(stored + self._disk.file_bytes(), checkpoint + needed // 2) + self._margin // 2
+                in_memory, in_files = self._memory_bytes(), self._disk.file_bytes()
+                checkpoint = self._checkpoint_bytes = min(stored, in_memory)
+                self.data_bytes = in_memory + in_files
+                wanted += min(stored + in_files, checkpoint + needed // 2) + self._margin // 2
             needed += SMALL_BALLAST + checkpoint + self._margin
             try:
                 if not self._borrowers:
@@ -142,6 +154,7 @@ class Reserve:
                     self.available = held
         if total:  # some network file systems report no sizes
             self._set_spare(self.available - needed)
+            self.is_nearly_full = self.spare < min(total // _NEARLY_FULL_DIVISOR, _NEARLY_FULL_BYTES)
 
     def _set_spare(self, spare: int) -> None:
         if spare < 0 <= self.spare:
@@ -177,12 +190,16 @@ class Reserve:
                 return True
         return False
 
-    def lend(self, borrower: str) -> None:
-        """On a nearly full disk, free most of the ballast until `take_back`."""
+    def lend(self, borrower: str, size: int = 0) -> None:
+        """On a nearly full disk, free up to `size` bytes of the ballast. It does not grow until `take_back`."""
         with self._lock, suppress(OSError):
             self._borrowers.add(borrower)
             if self._log is not None and shutil.disk_usage(self._folder()).free < _NEARLY_FULL_BYTES + self._ballast():
-                self._resize(held := self._ballast(), min(held, _LAST_BALLAST))
+                self._resize(held := self._ballast(), min(held, max(held - size - _METADATA_BYTES, _LAST_BALLAST)))
+
+    def surplus(self) -> int:
+        """Return the largest loan that leaves the ballast for a checkpoint. It can be negative."""
+        return self._ballast() - self._checkpoint_bytes - _LAST_BALLAST - 2 * _METADATA_BYTES
 
     def take_back(self, borrower: str) -> None:
         """End a loan, if there is one."""
@@ -191,10 +208,10 @@ class Reserve:
             self.measure()
 
     @contextmanager
-    def lent(self, borrower: str) -> Iterator[None]:
+    def lent(self, borrower: str, size: int = 0) -> Iterator[None]:
         """Lend the ballast to a block."""
         try:
-            self.lend(borrower)
+            self.lend(borrower, size)
             yield
         finally:
             self.take_back(borrower)

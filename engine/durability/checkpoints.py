@@ -91,7 +91,8 @@ class Checkpoints:
         self._space, reserve = SpaceSchedule(database, log), database.disk.reserve
         if not isinstance(log, LogReader):
             reserve.follow(log, partial(_memory_bytes, database), is_node=log.format_version == NODE_FORMAT)
-            reserve.lend(RECOVERY)
+            is_long = log.recovery_bytes()[1] > SMALL_LOG  # its replay can need large temporary files
+            reserve.lend(RECOVERY, max(0, reserve.surplus()) // (1 if is_long else 4))
 
     def follow(self) -> None:
         """Count the schema changes of the database from now on. Its state is that of the newest checkpoint."""
@@ -116,7 +117,9 @@ class Checkpoints:
         is_large = grown > SMALL_LOG and grown > self._log.checkpoint_size
         is_slow = self._cost_s > self._due_at_s or (self._schedule.is_due() and self._saves_disk())
         is_needed = self._space.is_due() or self._schedule.replaces_damage()
-        return (is_large or is_slow or is_needed) and not (self.is_under_way or self._is_logging_parts())
+        if not (is_large or is_slow or is_needed):
+            return False
+        return not (self.is_under_way or self._is_logging_parts() or self._space.is_futile())
 
     def _is_logging_parts(self) -> bool:
         return (redo := self._database.redo) is not None and redo.is_logging_parts
@@ -277,6 +280,7 @@ class Checkpoints:
         self._rest, self.is_under_way, self._put_off = None, False, 0
         self._due_at_s = self._next_due_at_s
         self._schedule.finish()
+        self._space.failures = 0
         self._space.end()
 
     def _give_up(self, error: Error) -> None:
@@ -286,7 +290,8 @@ class Checkpoints:
         if error.sqlstate in SHORTAGES:
             self._space.retry()
             self._ticker.start()
-        log.warning("no checkpoint could be written, so the log keeps growing: %s", error)
+        if error.sqlstate not in SHORTAGES or self._space.failures == 1:
+            log.warning("no checkpoint could be written, so the log keeps growing: %s", error)
 
     def _abandon(self) -> None:
         rest, self._rest = self._rest, None

@@ -638,10 +638,21 @@ class CheckpointFile:
         if self._file.closed:  # `append` has abandoned it
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         data, self._header = self._header + data, b""
-        written = self._file.write(data)
-        while written < len(data):
-            written += self._file.write(memoryview(data)[written:])
-        self._owner.unfinished_bytes += written
+        rest = memoryview(data)
+        while rest:
+            try:
+                written = self._file.write(rest)
+            except OSError as problem:
+                if file_sqlstate(problem) != states.DISK_FULL or not self._make_room():
+                    raise
+            else:
+                rest = rest[written:]
+                self._owner.unfinished_bytes += written
+
+    def _make_room(self) -> bool:
+        """Another program may take each step. The steps grow, because a file system may sync before it reuses space."""
+        owner = self._owner
+        return owner.make_room(owner.unfinished_bytes // 16, True) or owner.make_room(0, True)
 
     def add_table_files(self, save: Callable[[Path], bytes]) -> None:
         """Before the first record, let `save` create a synced folder and return its inventory."""

@@ -2,23 +2,26 @@
 
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
 from exdbsql.schema.base.shortages import awaiting_descriptors
 
 
 class _Waiter:
+    def __init__(self, can_stall: Callable[[], bool]) -> None:
+        self._can_stall = can_stall
+
     def find_spec(self, name: str, path: object, target: object = None, /) -> None:
         """Leave the search to the other finders, once they can open a file."""
         with suppress(OSError):
-            os.close(awaiting_descriptors(lambda: os.open(os.devnull, os.O_RDONLY)))
+            os.close(awaiting_descriptors(lambda: os.open(os.devnull, os.O_RDONLY), self._can_stall))
 
 
 @contextmanager
-def patient_imports() -> Iterator[None]:
-    """Apply to the whole process during the block."""
-    sys.meta_path.insert(0, waiter := _Waiter())
+def patient_imports(can_stall: Callable[[], bool]) -> Iterator[None]:
+    """Apply to the whole process during the block. See `awaiting_descriptors`."""
+    sys.meta_path.insert(0, waiter := _Waiter(can_stall))
     try:
         yield
     finally:

@@ -79,7 +79,7 @@ def serve(
         Error: the node cannot start or go on: a schema with a mistake, a port in use, an id that is taken, another
             dictionary than the cluster's. The message says which.
     """
-    with short_collections(), patient_imports():
+    with short_collections():
         if say is not None:
             NodeProcess(config, say, greeting).run(until_eof)
             return
@@ -123,7 +123,8 @@ class NodeProcess:
             self.database.engine.supervisor.start("input", self._stop_at_eof)
         try:
             switch_interval.lower(self, SWITCH_INTERVAL_S)
-            self._serve()
+            with patient_imports(self.database.engine.disk.can_stall):
+                self._serve()
         finally:
             switch_interval.restore(self)
             if self.http is not None:
@@ -147,6 +148,8 @@ class NodeProcess:
             finally:
                 if self.http is not None:
                     self.http.begin_shutdown()
+                if self.database.replication is not None:  # an entry that waits for a file can block the service's loop
+                    self.database.engine.disk.is_closing = True
                 self.service.stop(self._close_database)
         if self._failure is not None:
             raise self._failure

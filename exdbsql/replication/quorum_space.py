@@ -7,14 +7,18 @@ from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DISK_FULL
 
 
-def quorum_shortage(status: ReplicaStatus) -> OperationalError | None:
-    """Return the error for a write, if no majority exists without the full nodes."""
+def quorum_shortage(status: ReplicaStatus, is_nearly_full: bool) -> OperationalError | None:
+    """Return the error for a write, if no majority exists without the full nodes.
+
+    A node that `is_nearly_full` stops with the first full voter. Further commits would gain little, and would use up
+    the reserve that this voter needs for a DROP.
+    """
     health = status.health
     if FULL not in health.values():
         return None
     full = [one.node_id for one in status.members if one.rank and health.get(one.node_id) == FULL]
     with_room = sum(one.rank for one in status.members if health.get(one.node_id, STALLED) not in (FULL, STALLED))
-    if not full or 2 * with_room > status.total_rank:
+    if not full or (2 * with_room > status.total_rank and not is_nearly_full):
         return None
     return OperationalError(
         "could not write to a quorum of nodes: No space left on device",

@@ -497,7 +497,8 @@ class Replication:
 
     def _require_room(self, transaction: Transaction, size: int = 0) -> None:
         """Raise 53100 before the first part of a commit enters the log. Its `size` is stored twice."""
-        reserve, shortage = self._engine.disk.reserve, quorum_shortage(self.node.status())
+        reserve = self._engine.disk.reserve
+        shortage = quorum_shortage(self.node.status(), reserve.is_nearly_full)
         if (shortage or not reserve.has_room(2 * size)) and needs_room(self._engine, transaction):
             reserve.require(2 * size)
             if shortage is not None:

@@ -31,14 +31,14 @@ def file_sqlstate(problem: BaseException) -> str:
     return next((state for number, state in _STATES.items() if os.strerror(number) in str(problem)), IO_ERROR)
 
 
-def awaiting_descriptors(work: Callable[[], T]) -> T:
-    """Repeat work that must not fail while it lacks a file descriptor, for at most `DESCRIPTOR_WAIT_S`."""
+def awaiting_descriptors(work: Callable[[], T], can_stall: Callable[[], bool]) -> T:
+    """Repeat work that must not fail while it lacks a file descriptor, for `DESCRIPTOR_WAIT_S` or while `can_stall`."""
     deadline = monotonic() + DESCRIPTOR_WAIT_S
     while True:
         try:
             return work()
         except Exception as problem:
             state = problem.sqlstate if isinstance(problem, Error) else file_sqlstate(problem)
-            if state != INSUFFICIENT_RESOURCES or monotonic() > deadline:
+            if state != INSUFFICIENT_RESOURCES or (monotonic() > deadline and not can_stall()):
                 raise
         sleep(RETRY_S)

@@ -9,6 +9,10 @@ from random import Random
 import pytest
 
 import exdbsql
+from exdbsql.engine.disk.rocks import Rocks
+from exdbsql.engine.durability import space_schedule
+from exdbsql.engine.durability.checkpoints import Checkpoints
+from exdbsql.engine.log.wal import CheckpointFile
 from exdbsql.engine.placement import settings
 from waiting import eventually
 
@@ -48,6 +52,11 @@ def no_space(folder):
     with pytest.raises(exdbsql.OperationalError, match="No space left on device") as caught:
         yield
     assert (caught.value.sqlstate, str(folder) in caught.value.message) == ("53100", True)
+
+
+def take_free_space(folder):
+    with open(folder / "more", "ab", buffering=0) as file, suppress(OSError):
+        file.write(bytes(SIZE))
 
 
 def insert(con, key):
@@ -187,8 +196,7 @@ def test_a_removal_makes_room_after_a_restart(small, monkeypatch, storage, remov
         for statement in ("UPDATE item SET id = -id", "CREATE INDEX ON item (id)", "SELECT lo_create(0)"):
             with no_space(small):
                 con.execute(statement)
-        with suppress(OSError):
-            (small / "more").write_bytes(bytes(SIZE))
+        take_free_space(small)
         con.execute(removal)
         eventually(lambda: disk.reserve.spare > SIZE // 8)
         assert not disk.shortage
@@ -196,8 +204,64 @@ def test_a_removal_makes_room_after_a_restart(small, monkeypatch, storage, remov
     assert stored(small / "db") == 11
 
 
+def with_waste(con, storage):
+    filled(con, 20).execute(f"CREATE TABLE waste (body bytea) WITH (storage = {storage})")
+    for _ in range(30):
+        con.execute("INSERT INTO waste VALUES (?)", [os.urandom(ROW)])
+    con.session._database.storage.write_checkpoint()
+    return con
+
+
+@pytest.mark.parametrize(
+    ("storage", "owner", "step"),
+    [
+        ("memory", CheckpointFile, "write"),
+        ("memory", Checkpoints, "follow"),
+        ("disk", CheckpointFile, "write"),
+        ("disk", Checkpoints, "follow"),
+        ("disk", Rocks, "compact"),
+    ],
+)
+def test_a_drop_frees_its_files_although_another_program_takes_each_loan(small, monkeypatch, storage, owner, step):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("memory", cache=1 << 20))
+    with_waste(exdbsql.connect(small / "db"), storage).close()
+    original = getattr(owner, step)
+    monkeypatch.setattr(owner, step, lambda *arguments: take_free_space(small) or original(*arguments))
+
+    def is_freed():
+        with suppress(FileNotFoundError):
+            files = [*small.glob("db/*.checkpoint"), *small.glob("db/*.tables/*.sst")]
+            return 0 < sum(file.stat().st_size for file in files) < 25 * ROW
+
+    with full(small), exdbsql.connect(small / "db") as con:
+        con.execute("DROP TABLE waste")
+        con.commit()
+        eventually(is_freed)
+    assert stored(small / "db") == 20
+
+
+def test_a_checkpoint_that_does_not_fit_waits_for_a_removal(small, monkeypatch, caplog):
+    now = [1.0]
+    monkeypatch.setattr(space_schedule, "monotonic", lambda: now[0])
+    with with_waste(exdbsql.connect(small / "db"), "memory") as con:
+        con.execute("CREATE TABLE numbers AS SELECT generate_series(1, 100) AS n")
+        os.truncate(small / "db/ballast", 30 * ROW)
+        with full(small):
+            database = con.session._database
+            for n in range(100):
+                now[0] += 1
+                con.execute("DELETE FROM numbers WHERE n = ?", [n])
+                while database.storage._checkpoints._tick():
+                    pass
+            assert len(list(small.glob("db/*.wal"))) < 10
+            assert caplog.text.count("no checkpoint could be written") == 1
+            con.execute("DROP TABLE waste")
+            now[0] += 1
+            eventually(lambda: not database.engine.disk.shortage)
+
+
 def test_updates_do_not_fill_a_small_disk_with_log(small, monkeypatch):
-    monkeypatch.setattr("exdbsql.engine.durability.space_schedule.PAUSE_S", 0.0)
+    monkeypatch.setattr(space_schedule, "PAUSE_S", 0.0)
     with filled(exdbsql.connect(small / "db")) as con:
         for _ in range(3 * SIZE // ROW):
             con.execute("UPDATE item SET body = ? WHERE id = 0", [os.urandom(ROW)])

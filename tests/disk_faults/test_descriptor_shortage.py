@@ -5,13 +5,16 @@ import itertools
 import os
 import resource
 from contextlib import contextmanager, suppress
-from unittest.mock import patch
+from unittest.mock import Mock, patch
 
 import pytest
 from crash_recorder import Checker, Recorder
 
 import exdbsql
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.errors import DiskError, disk_error
 from exdbsql.engine.placement import settings
+from exdbsql.schema.base import shortages
 from waiting import eventually
 
 pytestmark = pytest.mark.slow
@@ -63,6 +66,16 @@ def test_flushes_and_checkpoints_resume(tmp_path, monkeypatch):
     with no_descriptors():
         con.close()
     assert stored(tmp_path) == rows + 101
+
+
+def test_a_log_entry_waits_without_a_limit_until_the_node_closes(monkeypatch):
+    monkeypatch.setattr(shortages, "DESCRIPTOR_WAIT_S", -1.0)
+    disk, error = Disk(), disk_error(OSError(errno.EMFILE, os.strerror(errno.EMFILE)))
+    disk.is_applying, read = True, Mock(side_effect=[error, b"row"] * 2)
+    assert disk.repeat(error, read) == b"row"
+    disk.is_closing = True
+    with pytest.raises(DiskError, match="Too many open files"):
+        disk.repeat(error, read)
 
 
 @pytest.mark.memory_store

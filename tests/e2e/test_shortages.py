@@ -72,6 +72,18 @@ def test_equal_disks_fill_together(cluster):
         expect_room(cluster, table)
 
 
+@pytest.mark.parametrize("table", TABLES)
+def test_nearly_equal_disks_fill_one_after_another(cluster, table):
+    for node, megabytes in ((0, 5), (1, 1)):
+        (cluster.disks[node].files / "other").write_bytes(bytes(megabytes << 20))
+    rows = 0
+    while more := sum(insert(cluster, node, table, 1000) for node in (2, 1)):
+        rows += more
+    expect_rows(cluster, table, rows)
+    cluster.sql(2, f"TRUNCATE {table}")
+    expect_room(cluster, table)
+
+
 def test_another_program_fills_all_disks_and_the_nodes_restart(cluster):
     assert (insert(cluster, 0, "memory", 10), insert(cluster, 0, "disk", 60)) == (10, 60)
     expect_rows(cluster, "disk", 60)
