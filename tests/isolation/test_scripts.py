@@ -148,17 +148,22 @@ def test_embedded(file: Path) -> None:
         assert len(database.engine.snapshots) == 0
 
 
+@pytest.fixture
+def log():
+    yield (made := ModelLog(lags=False))
+    for node in made.nodes:
+        node.database.close()
+
+
 @every_script
-def test_across_nodes_that_follow_at_once(file: Path) -> None:
-    log = ModelLog(lags=False)
+def test_across_nodes_that_follow_at_once(file: Path, log: ModelLog) -> None:
     text = file.read_text()
     assert scripts.Run(text, spread([node.database for node in log.nodes])).text == text
 
 
 @every_script
-def test_across_nodes_that_lag(file: Path) -> None:
+def test_across_nodes_that_lag(file: Path, log: ModelLog) -> None:
     """Answers may be older here; the promise holds all the same, and all nodes end alike."""
-    log = ModelLog(lags=True)
     text = file.read_text()
     setup_left = deque(line for line in text.splitlines() if line.startswith("setup>"))
 
@@ -168,7 +173,6 @@ def test_across_nodes_that_lag(file: Path) -> None:
         else:
             log.lags = True
 
-    log.lags = False
     run = scripts.Run(text, spread([node.database for node in log.nodes]), catch_up_while_setting_up)
     assert len(run.committed & scripts.at_most_one(text)) <= 1
     log.catch_up()
