@@ -148,6 +148,14 @@ def damage(cluster, application, fault, node):
     assert any(flip_and_await_repair(cluster, fault, node) for _ in range(5)), "no damage was reported"
 
 
+def damage_with_cold_cache(cluster, application, fault, node):
+    """A node that has the damaged block in its cache needs no snapshot."""
+    cluster.kill(node)
+    cluster.start(node)
+    cluster.wait_healthy()
+    damage(cluster, application, "flipped bit", node)
+
+
 def flip_and_await_repair(cluster, fault, node):
     """Return whether the node has met the damage. The next fault must wait, because a repair needs a sound peer."""
     with suppress(FileNotFoundError), cluster.fault(fault, node) as file:
@@ -170,6 +178,7 @@ def write_large_row(cluster, application, fault, node):
 STRIKES = dict.fromkeys(FAULTS, strike_one) | {
     "slow link": return_over_slow_link,
     "flipped bit": damage,
+    "flipped bit after a restart": damage_with_cold_cache,
     "slow syncs everywhere": strike_all,
     "full disk everywhere": strike_all,
     "large row": write_large_row,
