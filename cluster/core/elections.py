@@ -53,7 +53,7 @@ class Elections:
     def leader_timeout_ms(self) -> int:
         """The silence after which a leader and its followers give each other up. It grows on a slow disk."""
         config, health = self.core.config, self.core.health
-        return max(config.election_ms, config.leader_timeout_ms) + 2 * health.saves.fastest_ms + health.pause_ms
+        return max(config.election_ms, config.leader_timeout_ms) + health.saves.allowance_ms + health.pause_ms
 
     def patience_ms(self) -> int:
         """How long this node waits beyond its random deadline.

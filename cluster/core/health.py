@@ -78,7 +78,7 @@ class Health:
     def is_stalled(self, now_ms: int) -> bool:
         """Whether this node has made no progress for too long. A disk that is always slow gets more time."""
         limit_ms = self.core.config.stall_ms
-        return limit_ms > 0 and 0 <= self.progressed_ms < now_ms - limit_ms - 2 * self.saves.fastest_ms
+        return limit_ms > 0 and 0 <= self.progressed_ms < now_ms - limit_ms - self.saves.allowance_ms
 
     @property
     def pause_ms(self) -> int:

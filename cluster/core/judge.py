@@ -119,7 +119,7 @@ class Judge:
         """The state of a follower by its acknowledgements and its own report."""
         c = self.core
         progress, report = c.leading.progress[node_id], c.health.reports.get(node_id)
-        if c.now > progress.heard_ms + c.config.stall_ms + c.health.pause_ms:
+        if c.now > progress.heard_ms + c.config.stall_ms + c.health.pause_ms + c.health.saves.series_ms:
             return STALLED
         if node_id in self._returning or c.health.is_excluded(node_id):
             is_behind = progress.match < self._commit_of_age(CAUGHT_UP_MS)

@@ -35,6 +35,7 @@ BROKEN = {
     "undelivered entries": ("delivery_watch.DeliveryWatch.tick", returns(None), "three/leader/slow bulk", "too long"),
     "resigning in circles": ("delivery_watch.BACKOFF", 1, "three/all/slow bulk", "needless election"),
     "no time for large rows": ("health.Health.pause_ms", 0, "three/all/large row", "need"),
+    "no time for checkpoints": ("save_times.SERIES_SYNCS", 0, "three/all/slow checkpoints", "need"),
     "never lost": ("judge.Judge._is_lost", returns(False), "one voter/follower/hung disk", "too long"),
     "lost at once": ("judge.Judge._is_lost", returns(True), "three/follower/damaged", "has a lease"),
     "lost before the commit": (
@@ -61,7 +62,7 @@ def play(scenario, seed):
         "three/leader/hung disk",
         "three/leader/slow disk",
         "three/follower/congested link",
-        "three/all/slow disk",
+        "three/all/slow checkpoints",
         "three/all/full",
         "three/all/hiccups",
         "three/all/large row",

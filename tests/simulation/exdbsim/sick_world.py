@@ -59,6 +59,7 @@ FAULTS = [
     *(("all", what) for what in COMMON),
     ("all", "hiccups"),
     ("all", "large row"),
+    ("all", "slow checkpoints"),
     ("all", "slow bulk"),
 ]
 
@@ -136,7 +137,10 @@ class SickWorld(TimedWorld):
             if what == "hiccups":
                 self.hiccups()
             elif what == "large row":
-                self.large_row()
+                self.freeze_in_turn({"has_large_commit": True}, rest_ms=1000)
+            elif what == "slow checkpoints":
+                self.strike_all(COMMON["slow disk"])
+                self.freeze_in_turn(COMMON["slow disk"], rest_ms=5000)
             elif (who, what) == ("all", "slow bulk"):
                 self.slow_network()
             elif who == "all":
@@ -273,19 +277,19 @@ class SickWorld(TimedWorld):
             host.condition = Condition()
             self.observe([], 0, 0, elections=0, duration_ms=1000)
 
-    def large_row(self):
+    def freeze_in_turn(self, sickness, rest_ms):
         """One node after another falls silent for longer than the usual timeouts."""
         if self.shape in ("old peer", "site"):  # these nodes have fixed timeouts
             return
         self.is_harmless, self.spared = True, set(self.hosts)
         for host in self.hosts.values():
-            self.strike(host, {"has_large_commit": True})
+            vars(host.condition).update(sickness)  # a new condition would end the running saves
         for host in self.hosts.values():
-            self.observe([], 0, 0, elections=0, duration_ms=1000)
+            self.observe([], 0, 0, elections=0, duration_ms=rest_ms)
             host.run(partial(host.freeze, 3500))
             self.observe([], 0, 0, elections=0, duration_ms=3500)
         for host in self.hosts.values():
-            self.strike(host, {})
+            host.condition.has_large_commit = False
         self.observe([], 0, 0, elections=0, duration_ms=7000)
 
     def slow_network(self):
