@@ -144,11 +144,11 @@ class Replay:
             parts = [self._parts.pop((resolved.rehearsal, number)) for number in range(sum(resolved.parts))]
             resolved = with_parts(resolved, parts)
         with database.commit_lock:
-            self._install(prepare_schema_change(database, resolved, self._written(changes)))
+            install_schema_change(database, self._prepare(resolved, self._written(changes)))
         self._publish(self._changes(changes), dots)
 
-    def _install(self, schema_change: SchemaChange) -> None:
-        install_schema_change(self._database, schema_change)
+    def _prepare(self, resolved: ResolvedDdl, written: Written) -> SchemaChange:
+        return prepare_schema_change(self._database, resolved, written)
 
     def _text(
         self, _: int, texts: Sequence[str], sequences: Sequence[Any], changes: Sequence[Any], dots: Sequence[Any]

@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from operator import itemgetter
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.backup.trial_recovery import SMALL
 from exdbsql.engine.database import Database as Engine
@@ -22,7 +22,8 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.constraints import key_text
-from exdbsql.engine.txn.foreign_key_checks import validate_rows
+from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
+from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.errors import ConflictError, Error, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -31,9 +32,32 @@ from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
+_UNVERIFIED: Final = (
+    "commits after a lost one are included: if that one changed keys or columns, their values can be in the wrong rows"
+    " or columns; domains and partition bounds are not verified"
+)
+
 
 class _CheckedReplay(Replay):
-    def _install(self, schema_change: SchemaChange) -> None:
+    """`outdated` has the ids of the tables whose DDL is left out. Later commits have other keys or columns for them."""
+
+    def __init__(self, engine: Engine, outdated: set[int]) -> None:
+        super().__init__(engine)
+        self._outdated = outdated
+
+    def _store(self, table_id: int) -> TableStore:
+        if table_id in self._outdated:
+            raise KeyError(table_id)
+        return super()._store(table_id)
+
+    def _prepare(self, resolved: ResolvedDdl, written: Written) -> SchemaChange:
+        try:
+            return self._checked(super()._prepare(resolved, written))
+        except Exception:
+            self._outdated.update(change.table_id for change in resolved.tables if not change.is_kept)
+            raise
+
+    def _checked(self, schema_change: SchemaChange) -> SchemaChange:
         """A lost commit may have filled the columns of a new primary key. No backup with a NULL key would load."""
         for store in filter(None, map(schema_change.stores.get, schema_change.touched)):
             is_rebuilt = store is not self._database.tables_by_id.get(store.definition.id)
@@ -41,7 +65,7 @@ class _CheckedReplay(Replay):
                 raise OperationalError(
                     f'the primary key of table "{store.name}" would be NULL', sqlstate=DATA_CORRUPTED
                 )
-        super()._install(schema_change)
+        return schema_change
 
 
 class MendedEngine(Engine):
@@ -58,18 +82,21 @@ class MendedEngine(Engine):
 
     def play_after_loss(self, records: Iterable[bytes | None]) -> None:
         """Apply each record that still fits. None stands for lost ones."""
-        replay, parts, skipped = _CheckedReplay(self), LoggedParts(self.disk), Counter[str]()
+        outdated: set[int] = set()
+        replay, parts, skipped = _CheckedReplay(self, outdated), LoggedParts(self.disk), Counter[str]()
         for record in records:
             self._lacks_commits |= record is None or bool(skipped)
             try:
                 if record is not None and (joined := parts.join(read(record))):
                     replay.play(joined)
+                    if self._lacks_commits and _UNVERIFIED not in self.losses:
+                        self.losses.append(_UNVERIFIED)
             except Exception as problem:
                 if self.failure or (isinstance(problem, OperationalError) and problem.sqlstate[:2] in ("53", "58")):
                     raise
                 is_unknown = isinstance(problem, KeyError | ConflictError)
                 skipped["they depend on a lost commit" if is_unknown else describe(problem)] += 1
-                replay = _CheckedReplay(self)
+                replay = _CheckedReplay(self, outdated)
         self.losses += [f"{count:,} later commits are left out: {cause}" for cause, count in skipped.items()]
 
     def publish(self, changes: Changes, position: int, *arguments: Any, **options: Any) -> None:
@@ -137,7 +164,7 @@ class MendedEngine(Engine):
         columns, checks = list(table.columns), list(table.checks)
         for at, column in enumerate(columns):
             if column.not_null and any(value is None for value in self._values(table, column.name)):
-                columns[at] = replace(column, not_null=False)
+                columns[at] = replace(column, not_null=False, identity=None)
                 self.losses.append(
                     f'table "{table.name}": column "{column.name}" now allows NULL, which outdated rows have'
                 )

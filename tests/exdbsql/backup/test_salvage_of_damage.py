@@ -125,11 +125,26 @@ def test_a_primary_key_that_a_lost_commit_made_possible(folder, key, storage):
         "INSERT INTO t VALUES (NULL, 0), (2, 0)",
         "UPDATE t SET a = 1, v = 'lost value' WHERE a IS NULL",
         f"ALTER TABLE t ADD PRIMARY KEY ({key})",
+        "UPDATE t SET v = 'later'",
     )
     spoil(*folder.glob("*.wal"), b"lost value")
     with salvaged(folder) as (query, losses):
         assert query("SELECT a FROM t ORDER BY a") == [(2,), (None,)]
         assert 'the primary key of table "t" would be NULL' in losses
+
+
+def test_an_identity_that_a_lost_commit_made_possible(folder):
+    run(
+        folder,
+        "CREATE TABLE t AS SELECT NULL::int AS n, '' AS v",
+        "UPDATE t SET n = 1, v = 'lost value'",
+        "ALTER TABLE t ALTER n SET NOT NULL",
+        "ALTER TABLE t ALTER n ADD GENERATED ALWAYS AS IDENTITY",
+    )
+    spoil(*folder.glob("*.wal"), b"lost value")
+    with salvaged(folder) as (query, losses):
+        assert query("SELECT attnotnull FROM pg_attribute WHERE attname = 'n'") == [(False,)]
+        assert "commits after a lost one are included" in losses
 
 
 def test_lost_definitions(folder):
