@@ -50,7 +50,6 @@ class Judge:
         self._commits: deque[int] = deque(maxlen=2 * core.config.stall_ms // SAMPLE_MS + 1)
         self._sample_at = self._transfer_at_ms = 0
         self._returning: set[int] = set()
-        """The nodes that have not caught up since they connected."""
         self._slower: set[int] = set()
         self._probation_ends: dict[int, int] = {}
         """In the host's time, because the core's clock nearly stands still on a slow disk."""
@@ -71,6 +70,10 @@ class Judge:
         """A node that connects needs no probation, so that a restart is quick."""
         self._returning.add(node_id)
         self._probation_ends.pop(node_id, None)
+
+    def is_returning(self, node_id: int) -> bool:
+        """Whether a member has not caught up since it connected."""
+        return node_id in self._returning
 
     def is_fit(self, node_id: int) -> bool:
         """Whether a member should lead or hold a lease. Each commit waits for the disk of such a node."""

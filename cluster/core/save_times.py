@@ -25,7 +25,7 @@ class SaveTimes:
         latest_ms: that of the last one.
         fastest_ms: the minimum since the last complete window began. A busy machine or a single hang delays only some
             saves, so neither raises it.
-        series_ms: estimates a series of syncs from the last few saves, however old these are.
+        series_ms: estimates a series of syncs from the last few small saves, however old these are.
     """
 
     def __init__(self) -> None:
@@ -36,8 +36,9 @@ class SaveTimes:
 
     def add(self, now_ms: int, took_ms: int, size_bytes: int) -> None:
         """Record a synced save that has just ended."""
-        self._last.append(took_ms)
-        self.series_ms = min(SERIES_SYNCS * min(self._last), LONGEST_SERIES_MS)
+        if size_bytes < UNIT_BYTES:
+            self._last.append(took_ms)
+            self.series_ms = min(SERIES_SYNCS * min(self._last), LONGEST_SERIES_MS)
         if not self._window:
             self._began_ms = now_ms - took_ms
         self.latest_ms, self._saved_ms = took_ms // (1 + size_bytes // UNIT_BYTES), now_ms

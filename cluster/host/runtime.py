@@ -464,7 +464,8 @@ class Runtime:
     def _follow_health(self, status: ReplicaStatus) -> None:
         for node_id, state in status.health.items():
             logged = self._logged_health.get(node_id, HEALTHY)
-            is_routine = (logged, state) == (HEALTHY, CATCHING_UP)  # as after each restart
+            is_expected = node_id == self.node_id or self.replica.core.health.judge.is_returning(node_id)
+            is_routine = (logged, state) == (HEALTHY, CATCHING_UP) and is_expected  # as after each restart
             if state != logged and self.node_id in (node_id, status.leader) and not is_routine:
                 self._logged_health[node_id] = state
                 log.warning("node %d is %s", node_id, state)

@@ -12,6 +12,7 @@ PAUSE_S: Final = 0.5
 """The pause after a checkpoint is at least this long, and as long as the checkpoint took."""
 _PAUSES_AFTER_FAILURE: Final = 5
 _WRITTEN_PER_FREED: Final = 8
+_LONGEST_PAUSE_S: Final = 300.0
 _GAIN_BYTES: Final = 32 << 10
 
 
@@ -71,5 +72,6 @@ class SpaceSchedule:
         now = monotonic()
         self._retry_at = now + (self._pause_ends - now) * _PAUSES_AFTER_FAILURE
         self._failing_since = self._failing_since if self.failures else now
-        self._futile_until, self._room_at_failure = self._retry_at + now - self._failing_since, self._room()
+        self._futile_until = self._retry_at + min(now - self._failing_since, _LONGEST_PAUSE_S)
+        self._room_at_failure = self._room()
         self.failures += 1

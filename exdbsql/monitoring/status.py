@@ -1,4 +1,4 @@
-"""Collects the status of a database. Any thread may do so. It never waits for the network or a hung disk."""
+"""Collects the status of a database. Any thread may do so. It never waits for the network."""
 
 from __future__ import annotations
 
@@ -6,11 +6,10 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
-from time import time
+from time import monotonic, time
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.backup.source import BackupSource
-from exdbsql.cluster.core.health_states import STALLED
 from exdbsql.cluster.features import VERSION
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
@@ -42,6 +41,8 @@ if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode
     from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication
+
+LOCK_WAIT_S: Final = 0.5
 
 SAMPLE_ROWS: Final = 32
 """The memory estimate reads this many rows at each end of a table."""
@@ -186,9 +187,10 @@ def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
 
 
 def _unshipped(engine: Engine, node: ClusterNode) -> dict[tuple[str, int], int]:
-    """Counting needs the commit lock, which a hung write can hold."""
-    while engine.commit_lock.locked():
-        if node.health() == STALLED:
+    """Counting needs the commit lock, which a hung write can hold. The status then omits the counts."""
+    deadline = monotonic() + LOCK_WAIT_S
+    while engine.commit_lock.locked() and engine.exchange.distributed_tables():
+        if monotonic() > deadline:
             return {}
         engine.exchange.pause()
     return node.exchange.unshipped()

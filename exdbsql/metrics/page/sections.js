@@ -121,7 +121,7 @@ function tableCells(one, defaultDatabase) {
   const figures = [number(one.rows), bytes(one.memory_bytes + one.disk_bytes), number(one.conflicts)];
   if (one.storage === "disk") name.push(" ", badge("", "On disk"));
   if (one.moved_rows !== null) name.push(" ", badge("", `${count(one.moved_rows, "row")} moved`));
-  return [name, ...figures, one.kind === "distributed" ? unshipped : ""];
+  return [name, ...figures, Object.keys(one.unshipped).length ? unshipped : ""];
 }
 
 const EXCHANGES = { scatter: "SCATTER to", gather: "GATHER from", evict: "EVICT received by" };
