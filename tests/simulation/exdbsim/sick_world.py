@@ -217,7 +217,8 @@ class SickWorld(TimedWorld):
         healthy = [node for node in self.nodes if node not in victims]
         self.spared = {node.id for node in healthy}
         own = self.hosts[leader.id].condition
-        if own.builds_up or (own.bulk_ms and self.shape == "old peer"):
+        has_resigned = leader.replica.core.health._deliveries._factor > 1  # it now allows more than the fault's delay
+        if own.builds_up or (own.bulk_ms and (has_resigned or self.shape == "old peer")):
             self.observe_slow_leader(own, healthy)
             return
         if self.shape == "old peer" and 100 < own.sync_ms < FOREVER_MS:  # no quorum reports faster disks
@@ -234,8 +235,8 @@ class SickWorld(TimedWorld):
         self.observe_slow_work(healthy, 8 * delay_ms, elections=1)
 
     def observe_slow_work(self, nodes, extra_ms, elections):
-        """Each transaction may take `extra_ms` longer, and a session may wait for those of all nodes."""
-        self.observe(nodes, COMMIT_MS + extra_ms, LOCK_MS + len(self.nodes) * extra_ms, elections)
+        """Each transaction may take `extra_ms` longer. A session may wait for all others at the table and at a row."""
+        self.observe(nodes, COMMIT_MS + extra_ms, LOCK_MS + (2 * len(self.nodes) - 1) * extra_ms, elections)
 
     def disconnect(self, node):
         self.cut |= {pair for other in self.nodes for pair in ((node.id, other.id), (other.id, node.id))}
