@@ -7,6 +7,7 @@ leader stays. No samples are taken while the local application commits, because 
 prevent flapping, the leader must be delayed for :data:`WINDOWS` consecutive windows, the successor must be much less
 delayed, and a node transfers at most once in :data:`REST_S`. A large commit or a migration delays the nodes in turn, so
 it causes no transfer. A node that is busy with one could also miss the time to reclaim its advisory locks.
+A served node only reports. It has no application threads, so its delay comes from a checkpoint or a busy machine.
 
 **Reachability.** If the link between the leader and one of two followers fails, that follower has a quorum of
 connections but can neither commit nor win an election. With the third node as leader, all can commit.
@@ -150,8 +151,8 @@ class ContentionTransfer:
             return
         for node_id in runtime.connected():
             runtime.send_control(node_id, [GIL_CONTENTION, self.contention.percent])
-        status = runtime.status
-        if status.role != "leader" or not status.ready or has_long_work(runtime):
+        status, is_served = runtime.status, runtime.ready_loop.strand.fibers is not None
+        if is_served or status.role != "leader" or not status.ready or has_long_work(runtime):
             return
         others = set(filter(runtime.replica.core.health.judge.is_fit, status.present - {runtime.node_id}))
         voters = [(m.node_id, m.rank) for m in status.members if m.node_id in others and m.rank]

@@ -2,7 +2,11 @@
 
 import threading
 from pathlib import Path
+from unittest.mock import MagicMock
 
+import pytest
+
+from exdbsql.cluster.host import leader_transfer
 from exdbsql.cluster.host.leader_transfer import FRESH_S, REST_S, SAMPLES, WINDOWS, GilContention, has_long_work
 from exdbsql.cluster.locks.table import LockRequest
 from exdbsql.schema.base.lock_modes import RELATIONS, SHARE_UPDATE_EXCLUSIVE_LOCK
@@ -42,6 +46,20 @@ def test_one_late_window_or_a_machine_on_which_all_are_late_is_no_reason() -> No
     short.hear(1, 0, 1.0)
     all_late.hear(1, 70, 1.0)
     assert short.successor([(1, 1)], 1.0) is None and all_late.successor([(1, 1)], 1.0) is None
+
+
+@pytest.mark.parametrize("is_served", [False, True])
+def test_only_an_embedded_leader_transfers(is_served, monkeypatch):
+    monkeypatch.setattr(leader_transfer, "has_long_work", lambda runtime: False)
+    runtime = MagicMock(node_id=0)
+    runtime.status = MagicMock(role="leader", present={0, 1}, members=[MagicMock(node_id=1, rank=1)])
+    runtime.ready_loop.submitted, runtime.ready_loop.strand.fibers = 0, object() if is_served else None
+    transfer = leader_transfer.ContentionTransfer(runtime)
+    transfer.contention = _late(WINDOWS)
+    transfer.contention.sample = lambda: True
+    transfer.contention.hear(1, 0, 1.0)
+    transfer.look(1.0)
+    assert runtime.replica.transfer_leadership.called != is_served
 
 
 def test_commits_go_on_while_the_leadership_moves(tmp_path: Path) -> None:
