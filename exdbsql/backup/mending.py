@@ -1,13 +1,14 @@
 """Keeps a database consistent with its definitions although rows or commits are lost. Each change is listed."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.backup.trial_recovery import SMALL
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.definitions import SchemaChange
+from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.logged_parts import LoggedParts
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import read
@@ -39,26 +40,33 @@ _UNVERIFIED: Final = (
 
 
 class _CheckedReplay(Replay):
-    """`outdated` has the ids of the tables whose DDL is left out. Later commits have other keys or columns for them."""
+    """Refuses commits to a table whose rewrite is left out, because they have other keys or columns."""
 
-    def __init__(self, engine: Engine, outdated: set[int]) -> None:
+    def __init__(self, engine: Engine) -> None:
         super().__init__(engine)
-        self._outdated = outdated
+        self._outdated: set[int] = set()
+
+    def discard_unpublished(self) -> None:
+        self._gathering = Gathering(self._database)
 
     def _store(self, table_id: int) -> TableStore:
         if table_id in self._outdated:
             raise KeyError(table_id)
         return super()._store(table_id)
 
-    def _prepare(self, resolved: ResolvedDdl, written: Written) -> SchemaChange:
+    def _resolved(self, position: int, data: bytes, changes: Sequence[Any], dots: Sequence[Any]) -> None:
+        rewritten = {change.table_id for change in ResolvedDdl.from_bytes(data).tables if not change.is_kept}
         try:
-            return self._checked(super()._prepare(resolved, written))
+            if outdated := self._outdated & {*rewritten, *map(itemgetter(0), changes)}:
+                raise KeyError(outdated)
+            super()._resolved(position, data, changes, dots)
         except Exception:
-            self._outdated.update(change.table_id for change in resolved.tables if not change.is_kept)
+            self._outdated |= rewritten
             raise
 
-    def _checked(self, schema_change: SchemaChange) -> SchemaChange:
+    def _prepare(self, resolved: ResolvedDdl, written: Written) -> SchemaChange:
         """A lost commit may have filled the columns of a new primary key. No backup with a NULL key would load."""
+        schema_change = super()._prepare(resolved, written)
         for store in filter(None, map(schema_change.stores.get, schema_change.touched)):
             is_rebuilt = store is not self._database.tables_by_id.get(store.definition.id)
             if is_rebuilt and store.primary is not None and any(map(store.primary.is_null, store.rows_at())):
@@ -82,8 +90,7 @@ class MendedEngine(Engine):
 
     def play_after_loss(self, records: Iterable[bytes | None]) -> None:
         """Apply each record that still fits. None stands for lost ones."""
-        outdated: set[int] = set()
-        replay, parts, skipped = _CheckedReplay(self, outdated), LoggedParts(self.disk), Counter[str]()
+        replay, parts, skipped = _CheckedReplay(self), LoggedParts(self.disk), Counter[str]()
         for record in records:
             self._lacks_commits |= record is None or bool(skipped)
             try:
@@ -96,7 +103,7 @@ class MendedEngine(Engine):
                     raise
                 is_unknown = isinstance(problem, KeyError | ConflictError)
                 skipped["they depend on a lost commit" if is_unknown else describe(problem)] += 1
-                replay = _CheckedReplay(self, outdated)
+                replay.discard_unpublished()
         self.losses += [f"{count:,} later commits are left out: {cause}" for cause, count in skipped.items()]
 
     def publish(self, changes: Changes, position: int, *arguments: Any, **options: Any) -> None:
@@ -167,6 +174,7 @@ class MendedEngine(Engine):
                 columns[at] = replace(column, not_null=False, identity=None)
                 self.losses.append(
                     f'table "{table.name}": column "{column.name}" now allows NULL, which outdated rows have'
+                    + (", and is no longer an identity column" if column.identity else "")
                 )
         for at, check in enumerate(checks):
             is_lasting = check.is_valid and not compiler().check_is_volatile(self.dictionary, table, check)

@@ -126,11 +126,13 @@ def test_a_primary_key_that_a_lost_commit_made_possible(folder, key, storage):
         "UPDATE t SET a = 1, v = 'lost value' WHERE a IS NULL",
         f"ALTER TABLE t ADD PRIMARY KEY ({key})",
         "UPDATE t SET v = 'later'",
+        *("BEGIN", "CREATE TABLE half ()", "UPDATE t SET v = 'with DDL'", "COMMIT"),
     )
     spoil(*folder.glob("*.wal"), b"lost value")
     with salvaged(folder) as (query, losses):
         assert query("SELECT a FROM t ORDER BY a") == [(2,), (None,)]
         assert 'the primary key of table "t" would be NULL' in losses
+        assert query("SELECT to_regclass('half')") == [(None,)]
 
 
 def test_an_identity_that_a_lost_commit_made_possible(folder):
@@ -145,6 +147,7 @@ def test_an_identity_that_a_lost_commit_made_possible(folder):
     with salvaged(folder) as (query, losses):
         assert query("SELECT attnotnull FROM pg_attribute WHERE attname = 'n'") == [(False,)]
         assert "commits after a lost one are included" in losses
+        assert "is no longer an identity column" in losses
 
 
 def test_lost_definitions(folder):
