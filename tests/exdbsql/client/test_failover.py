@@ -386,6 +386,7 @@ def test_what_became_of_a_statement_of_its_own_is_known_once_its_node_has_starte
     assert two.rows() == []
     arrived = {kind: lost_statement(two, work, "behind") for kind, (work, _) in STATEMENTS.items()}
     eventually(lambda: len(two.rows()) == 6)
+    eventually(lambda: "commits" in two.running.databases[1].engine.tables)
     two.start_first_again()
     with two.running.connect(1) as con:
         eventually(lambda: con.transaction_status(lost["INSERT"]) == "void")
