@@ -6,6 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.disk import ticker
+from exdbsql.engine.placement import settings
 from waiting import eventually
 
 
@@ -32,7 +33,8 @@ def flip(path, at):
 
 
 @pytest.fixture(autouse=True)
-def short_ticks(monkeypatch):
+def short_ticks_and_default_buffers(monkeypatch):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
     monkeypatch.setattr(ticker, "TICK_S", 0.02)
 
 
