@@ -40,10 +40,14 @@ _UNVERIFIED: Final = (
 
 
 class _CheckedReplay(Replay):
-    """Refuses commits to a table whose rewrite is left out, because they have other keys or columns."""
+    """Refuses a commit that does not fit the tables, before any part of it is applied.
 
-    def __init__(self, engine: Engine) -> None:
+    A table whose rewrite is left out is *outdated*. Later commits have other keys or columns for it.
+    """
+
+    def __init__(self, engine: "MendedEngine") -> None:
         super().__init__(engine)
+        self._engine = engine
         self._outdated: set[int] = set()
 
     def discard_unpublished(self) -> None:
@@ -53,6 +57,11 @@ class _CheckedReplay(Replay):
         if table_id in self._outdated:
             raise KeyError(table_id)
         return super()._store(table_id)
+
+    def _rows(self, position: int, changes: Sequence[Any], dots: Sequence[Any], merges: Sequence[Any] = ()) -> None:
+        if len(changes) > 1:  # The tables may be published one by one.
+            self._engine.check_columns(self._changes(changes))
+        super()._rows(position, changes, dots, merges)
 
     def _resolved(self, position: int, data: bytes, changes: Sequence[Any], dots: Sequence[Any]) -> None:
         rewritten = {change.table_id for change in ResolvedDdl.from_bytes(data).tables if not change.is_kept}
@@ -67,6 +76,7 @@ class _CheckedReplay(Replay):
     def _prepare(self, resolved: ResolvedDdl, written: Written) -> SchemaChange:
         """A lost commit may have filled the columns of a new primary key. No backup with a NULL key would load."""
         schema_change = super()._prepare(resolved, written)
+        self._engine.check_columns([(schema_change.stores[table_id], rows) for table_id, rows in written.items()])
         for store in filter(None, map(schema_change.stores.get, schema_change.touched)):
             is_rebuilt = store is not self._database.tables_by_id.get(store.definition.id)
             if is_rebuilt and store.primary is not None and any(map(store.primary.is_null, store.rows_at())):
@@ -106,10 +116,15 @@ class MendedEngine(Engine):
                 replay.discard_unpublished()
         self.losses += [f"{count:,} later commits are left out: {cause}" for cause, count in skipped.items()]
 
-    def publish(self, changes: Changes, position: int, *arguments: Any, **options: Any) -> None:
-        """A lost commit may have altered a table, or freed a unique value that a later one takes."""
+    def check_columns(self, changes: Changes) -> None:
+        """Raise XX001 if rows do not fit their table, which a lost commit may have altered."""
         for store, writes in changes if self._lacks_commits else ():
             _check_columns(store, filter(None, writes.values()))
+
+    def publish(self, changes: Changes, position: int, *arguments: Any, **options: Any) -> None:
+        """A lost commit may have freed a unique value that a later one takes."""
+        self.check_columns(changes)
+        for store, writes in changes if self._lacks_commits else ():
             if outdated := dict.fromkeys(key for key in _conflicting(store, writes) if key not in writes):
                 self.losses += [
                     f'table "{store.name}": the outdated {key_text(store, key)} is left out, because it conflicts with a later row'

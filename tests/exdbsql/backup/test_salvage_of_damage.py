@@ -150,6 +150,19 @@ def test_an_identity_that_a_lost_commit_made_possible(folder):
         assert "is no longer an identity column" in losses
 
 
+@pytest.mark.parametrize("removal", ["TRUNCATE t", "DELETE FROM t"])
+def test_a_commit_is_left_out_as_a_whole(folder, removal):
+    run(
+        folder,
+        *("CREATE TABLE t AS SELECT 1 AS n", "CREATE TABLE u (a int)", "ALTER TABLE u ADD lost_column int"),
+        *("BEGIN", "INSERT INTO u VALUES (1, 2)", removal, "INSERT INTO t VALUES (2)", "COMMIT"),
+    )
+    spoil(*folder.glob("*.wal"), b"lost_column")
+    with salvaged(folder) as (query, losses):
+        assert (query("TABLE t"), query("TABLE u")) == ([(1,)], [])
+        assert "1 later commits are left out" in losses
+
+
 def test_lost_definitions(folder):
     run(folder, "CREATE TABLE the_table ()", "CHECKPOINT")
     spoil(*folder.glob("*.checkpoint"), b"the_table")
