@@ -625,6 +625,7 @@ def test_a_transaction_leaves_a_node_without_quorum_for_one_that_has_it(tmp_path
     with nodes(tmp_path / "cut off", (1, 1, 1)) as cut_off, nodes(tmp_path / "there", (1,)) as there:
         for node_id in (1, 2):
             cut_off.crash(node_id)
+        eventually(lambda: not cut_off.databases[0].replication.node.status().has_quorum)
         with served([cut_off.databases[0], cut_off.databases[0], there.databases[0]]) as services:
             addresses = [str(service.address) for service in services]
             with Connection(connect_remote(f"exdb://{','.join(addresses[:2])}/?{OPTIONS}")) as con:
