@@ -9,7 +9,7 @@
 6. A leader that is known to be damaged tries to repair only blocked followers. The others would pause in vain.
 7. A blocked node stops if its leader knows no repair. Such a leader would wait for it, and leave it its locks.
 8. A node that is replacing its damaged files from its own data asks only if it is blocked.
-   A repair by snapshot also ends with that replacement.
+   A repair by snapshot also ends by replacing the files.
 """
 
 from __future__ import annotations
