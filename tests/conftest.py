@@ -16,6 +16,7 @@ from hypothesis import settings
 import exdbsql  # noqa: F401 - before the folder of that name beside this file can be taken for it
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.disk.scrub import Scrub
+from exdbsql.engine.mvcc.disk import old_snapshots
 from exdbsql.engine.placement import settings as storage_settings
 from exdbsql.engine.txn.large import spilling
 
@@ -48,6 +49,7 @@ settings.load_profile("reproducible")  # --hypothesis-profile on the command lin
 if IS_ON_DISK := os.environ.get("EXDBSQL_TEST_STORAGE") == "disk":
     storage_settings.DEFAULT = storage_settings.StorageSettings("disk", cache=1 << 20)
     os.environ.update(EXDBSQL_DATABASE_STORAGE="disk", EXDBSQL_DATABASE_DISK_CACHE="1MB")  # for servers
+    old_snapshots.REVIEW_BYTES = 1
 if spill_bytes := os.environ.get("EXDBSQL_TEST_SPILL_BYTES"):
     storage_settings.DEFAULT = dataclasses.replace(storage_settings.DEFAULT, spill=int(spill_bytes))
     spilling.UNMEASURED_ROWS = 0

@@ -68,6 +68,7 @@ class Disk:
         damage: describes a file of the database that is known to be damaged, or is "". `damaged_files` sets it.
         shortage: says why writes are refused for lack of space, or is "". `reserve` sets it.
         compactions: counts the compactions of deleted data.
+        replaced_bytes: estimates the rows that commits have replaced beside open snapshots, since their last review.
     """
 
     def __init__(
@@ -81,7 +82,7 @@ class Disk:
         self.damage = self.shortage = ""
         self.damaged_files = DamagedFiles(self)
         self.reserve = Reserve(self)
-        self.compactions = 0
+        self.compactions = self.replaced_bytes = 0
         self.ranges = RangeCache()
         self._lock = new_reentrant_lock()
         self._numbers = count(1)

@@ -70,13 +70,17 @@ class WriteBuffers:
         while self.waiting() >= count and self.failure is None and not self._is_stopped:
             sleep(_POLL_S)
 
-    def flush(self) -> None:
-        """Write all buffers to files. Raises DiskError."""
-        errors = self._figure("background-errors")
+    def begin_flush(self) -> None:
+        """Like `flush`, without waiting. Later writes go to a new buffer."""
         try:
             self._database.flush(False)
         except Exception as problem:  # noqa: BLE001  # the binding has no classes of errors
             raise disk_error(problem) from None
+
+    def flush(self) -> None:
+        """Write all buffers to files. Raises DiskError."""
+        errors = self._figure("background-errors")
+        self.begin_flush()
         while self.waiting():
             if self._is_stopped:
                 raise disk_error(OSError("the database is closed"))

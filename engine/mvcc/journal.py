@@ -2,6 +2,7 @@
 
 import weakref
 from collections.abc import Iterable
+from typing import Any
 
 from exdbsql.engine.mvcc.versions import Key, Row
 
@@ -44,6 +45,12 @@ class Journals:
             if (journal := reference()) is not None:
                 journal.rows = {}
         self._references = []
+
+    def redirect(self, old: object, new: Any) -> None:
+        """Let the journals of `old` follow `new`, which has the same rows."""
+        for reference in self._references:
+            if (journal := reference()) is not None and journal.rows is old:
+                journal.rows = new
 
     def note(self, keys: Iterable[Key]) -> None:
         """Record keys before their rows change. `keys` must be iterable repeatedly."""

@@ -11,7 +11,7 @@ An exported or imported snapshot breaks that order, because it can be older than
 listed separately, and count for as long as their holder is open.
 """
 
-from typing import Protocol
+from typing import NamedTuple, Protocol
 from weakref import ref
 
 
@@ -30,18 +30,39 @@ class Keeper(Protocol):
         """Whether it still needs the snapshot."""
 
 
+class Readers(NamedTuple):
+    """What the open snapshots read.
+
+    Attributes:
+        versions: those at which reads can begin.
+        spans: the lowest and highest version of each holder. A read that has begun may use any between them.
+    """
+
+    versions: list[int]
+    spans: list[tuple[int, int]]
+
+    def any_between(self, begin: int, end: int) -> bool:
+        """Whether a read can begin at a version from `begin` to before `end`."""
+        return any(begin <= version < end for version in self.versions)
+
+    def floor_from(self, begin: int) -> int:
+        """The lowest version from `begin` on that a read may use."""
+        return max(begin, min((low for low, high in self.spans if high >= begin), default=begin))
+
+
 class SnapshotRegistry:
     """The open snapshots: `holders` maps each to its floor. `holders[x] = floor` registers, `del` ends.
 
-    The holders in `moving` may read any version from their floor on. No holder needs a version before
-    `least_floor`, which passes the floors of idle transactions (:mod:`exdbsql.engine.txn.idle_snapshots`).
+    The holders in `moving` may read any version from their floor on. It maps each to the earlier snapshots at which its
+    statements can still begin a read. No holder needs a version before `least_floor`,
+    which passes the floors of idle transactions (:mod:`exdbsql.engine.txn.idle_snapshots`).
     """
 
     __slots__ = ("_kept", "holders", "least_floor", "moving")
 
     def __init__(self) -> None:
         self.holders: dict[SnapshotHolder, int] = {}
-        self.moving: set[SnapshotHolder] = set()
+        self.moving: dict[SnapshotHolder, tuple[int, ...]] = {}
         self.least_floor = 0
         self._kept: dict[tuple[ref[Keeper], int], None] = {}
 
@@ -76,6 +97,19 @@ class SnapshotRegistry:
                 continue
             return min([floor, *self._kept_versions()]) if self._kept else floor
         return None
+
+    def readers(self, newest: int) -> Readers | None:
+        """Describe the open and future snapshots, or return None if one is being taken. It needs the commit lock."""
+        versions, spans = [newest], []
+        for holder, floor in self.holders.copy().items():
+            if (snapshot := holder.snapshot) < 0:
+                return None
+            versions.append(snapshot := max(snapshot, self.least_floor))
+            if (earlier := self.moving.get(holder)) is not None:
+                versions += earlier
+                spans.append((max(floor, self.least_floor), snapshot))
+        versions += self._kept_versions()
+        return Readers(versions, spans + [(version, version) for version in versions])
 
     def all_open(self) -> list[int] | None:
         """Every open snapshot, ascending; None if the version of one is not known."""

@@ -139,6 +139,10 @@ class Storage(Protocol):
     def changed_keys(self, snapshot: int, among: Collection[Key] | None = None) -> list[Key]:
         """Return the keys that commits after a snapshot have changed, or those of `among` in their order."""
 
+    def is_frozen_at(self, snapshot: int) -> bool:
+        """Whether an open snapshot reads a frozen state. It then preserves no rows of later versions."""
+        return False
+
     # Indexes
 
     def lookup(self, index: Index, values: Collection[Any], snapshot: int = NEWEST) -> list[Key]:

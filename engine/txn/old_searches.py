@@ -5,16 +5,17 @@ it sees, in the way of own writes. It then needs only the candidates of later co
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import Final
 from weakref import ref
 
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.inverted_scan import Branch
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.scan_state import scan_state
 from exdbsql.engine.mvcc.storage import View
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
+from exdbsql.schema.errors import ConflictError
 
 _MANY_CANDIDATES: Final = 256
 _PLAIN_SEARCHES: Final = 2
@@ -24,6 +25,17 @@ def search_old(
     view: View, store: TableStore, branches: Sequence[Branch], most: int, published: int
 ) -> list[Key] | None:
     """Like `Storage.search` for a view. All commits up to the version `published` are complete."""
+    if not store.is_frozen_at(view.snapshot):
+        with suppress(ConflictError):  # It has been frozen meanwhile.
+            keys = _search_later_version(view, store, branches, most, published)
+            if not store.is_frozen_at(view.snapshot):
+                return keys
+    return store.search(branches, view.snapshot, view.by_table.get(store), most)
+
+
+def _search_later_version(
+    view: View, store: TableStore, branches: Sequence[Branch], most: int, published: int
+) -> list[Key] | None:
     known = scan_state(view)
     indexes, own = tuple(ref(index) for index, _ in branches), view.by_table.get(store)
     searches, version, former = known.get(indexes, (0, view.snapshot, None))
@@ -33,8 +45,6 @@ def search_old(
     if former is not None:
         others = store.search(branches, version, former, most)
         return None if others is None else list(dict.fromkeys(keys + others))
-    if isinstance(store, DiskStore) and store.has_bulk_change_after(version):  # `keys` lacks the rows of that change.
-        return keys
     if min(len(keys), store.version_count()) > _MANY_CANDIDATES:
         if searches + 1 >= _PLAIN_SEARCHES:
             changed = store.changed_keys(version, keys)

@@ -17,6 +17,7 @@ from exdbsql.engine.disk.errors import DiskError, is_damage
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
 from exdbsql.engine.mvcc.disk.bulk_commit import apply_spilled
+from exdbsql.engine.mvcc.disk.old_snapshots import OldSnapshots
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disk.subjects import subject_of
 from exdbsql.engine.mvcc.disposal import Footprint
@@ -157,6 +158,7 @@ class EngineState:
         self.disk = Disk(memory_bytes=self.placement.settings.cache_bytes(memory_limit), supervisor=self.supervisor)
         self.disk.is_committing = self.commit_lock.locked
         self.disk.damaged_files.subject_of = partial(subject_of, ref(self))
+        self._old_snapshots = OldSnapshots(self.disk, self.snapshots)
         self.row_ids = RowIds()
         self.certification = CertificationHistory()
         self.in_cluster = self.sends_keys = False
@@ -330,7 +332,7 @@ class EngineState:
         if committer is not None:
             holders.pop(committer, None)
             if self.snapshots.moving:
-                self.snapshots.moving.discard(committer)
+                self.snapshots.moving.pop(committer, None)
         for store, writes in changes:
             if holders:
                 self.unpruned[store] = None
@@ -424,6 +426,8 @@ class EngineState:
         self.prune_tables()
         if self.unpruned:
             self._idle_snapshots.release_if_due(self)
+            if self._old_snapshots.is_due:
+                self._old_snapshots.review(self.unpruned.keys() - self.installing, self.head[0])
         if self.converting:
             self.convert_some(next(iter(self.converting)))
 

@@ -150,11 +150,12 @@ def with_statement_start(call: Run) -> Run:
     """Wrap the function of a statement. One that belongs to a STABLE routine keeps the start of the caller."""
 
     def run(txn: Transaction, parameters: tuple[Any, ...]) -> Any:
-        outer = txn.statement_start, txn.keeps_versions
+        outer = txn.statement_start, txn.kept_snapshots
         try:
-            txn.statement_start, txn.keeps_versions = txn.statement_start or StatementStart(txn), True
+            txn.statement_start = txn.statement_start or StatementStart(txn)
+            txn.kept_snapshots += (txn.snapshot,)
             return call(txn, parameters)
         finally:
-            txn.statement_start, txn.keeps_versions = outer
+            txn.statement_start, txn.kept_snapshots = outer
 
     return run

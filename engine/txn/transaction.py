@@ -137,7 +137,7 @@ class Transaction(Reads):
         has_one_snapshot: whether `refresh` has never moved the snapshot.
         defers_key_change: whether a row that still references a removed value may be due to an UPDATE under a deferred
             NO ACTION. Running the transaction again would not remove that row.
-        keeps_versions: whether a running statement still reads an earlier snapshot.
+        kept_snapshots: those that running statements go on reading if it takes a newer one.
         released: None unless pruning may have passed its snapshot.
         is_aborted: whether it has failed without a savepoint, and so can only roll back.
         statement_start: what a routine that is not volatile must read, or None if no running statement writes.
@@ -158,7 +158,8 @@ class Transaction(Reads):
     former: "Transaction | None" = None
     temporary_before: PrivateCatalog | None = None
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
-    began_during_ddl = keeps_versions = shares_snapshot = is_aborted = False
+    kept_snapshots: tuple[int, ...] = ()
+    began_during_ddl = shares_snapshot = is_aborted = False
     emptied: frozenset[TableStore] = frozenset()
     read_at: Mapping[int, int] = MappingProxyType({})
     origins: Mapping[TableStore, Origins] = MappingProxyType({})
@@ -577,12 +578,13 @@ class Transaction(Reads):
         snapshots, self.newer_rows, self.released = self._database.snapshots, None, None
         if self.has_one_snapshot:
             self.has_one_snapshot, self.first_snapshot = False, self.snapshot
-        if not (self.keeps_versions or self.descriptors):
+        if not (self.kept_snapshots or self.descriptors):
             del snapshots.holders[self]
-            snapshots.moving.discard(self)
+            snapshots.moving.pop(self, None)
             self.open_snapshot()
             return
-        snapshots.moving.add(self)  # It keeps its floor.
+        opened = [one.reader.snapshot for one in (self.descriptors or {}).values() if one.reader]
+        snapshots.moving[self] = (*self.kept_snapshots, *opened, self.snapshot)  # It keeps its floor.
         self.snapshot, self.position = self._database.head
         if self._database.in_force is None:
             self.began_during_ddl, self.is_plain = True, False
@@ -628,7 +630,7 @@ class Transaction(Reads):
             database = self._database
             database.snapshots.holders.pop(self, None)
             if not self.has_one_snapshot:
-                database.snapshots.moving.discard(self)
+                database.snapshots.moving.pop(self, None)
             if database.unpruned:
                 database.prune()
 

@@ -3,11 +3,10 @@
 An ordinary commit records the rows that it replaces (:mod:`.old_versions`), and then writes the key spaces. A reader
 takes these steps in reverse order.
 
-A bulk change keeps no row versions. It ends a *generation*: `fork` freezes the contents for the older snapshots, and
-returns a successor that takes the change.
+A bulk change keeps no row versions. It ends a generation (:mod:`.generations`), whose successor takes the change.
 """
 
-from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from itertools import compress, filterfalse
 from operator import is_not, itemgetter, not_
@@ -19,7 +18,9 @@ from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.rocks import BATCH_BYTES
 from exdbsql.engine.mvcc.advisory_work import size_estimator
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys, ChangedKeys
 from exdbsql.engine.mvcc.disk.entry_keys import encode_parts, entry_keys
+from exdbsql.engine.mvcc.disk.generations import Generation
 from exdbsql.engine.mvcc.disk.key_sample import KeySample
 from exdbsql.engine.mvcc.disk.layouts import Item, Layouts
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
@@ -32,6 +33,8 @@ from exdbsql.engine.mvcc.row_counts import RowCounts
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row, row_before
+from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.sqlstate import SNAPSHOT_TOO_OLD
 from exdbsql.schema.types.key_encoding import encode_key
 
 _CACHE_ENTRY_BYTES: Final = 120
@@ -50,8 +53,9 @@ class Contents:
         rows: the encoded rows by stored key.
         spaces: the entries of each secondary index.
         encode: returns the stored form of a key.
-        past: the earlier generations that snapshots may need, oldest first, each with the version that ended it.
-        written_next: of an earlier generation, the keys of the bulk change that ended it, as far as they are known.
+        past: the earlier generations that snapshots may need, oldest first.
+        changes: the changed keys that the row versions of these generations and of this one lack.
+        begin: the first version that it serves.
         row_bytes: the estimated size of all encoded rows.
         written: counts the changed rows.
         statistics: what :mod:`.estimates` has derived from `sample`.
@@ -63,8 +67,9 @@ class Contents:
         self.layouts = Layouts(store)
         self.encode = encode_parts if len(store.definition.key_positions) > 1 else encode_key
         self.versions, self.cache, self.sample = OldVersions(), CachedRows(disk), KeySample()
-        self.past: list[tuple[int, Contents]] = []
-        self.written_next: Container[Key] = ()
+        self.past: list[Generation] = []
+        self.changes: list[ChangedKeys | BulkKeys] = []
+        self.begin = -1
         self.row_bytes = self.written = 0
         self.statistics: dict[object, Any] = {}
         self._size_of = size_estimator(row_size_function, store.definition)
@@ -73,10 +78,12 @@ class Contents:
 
     def at(self, snapshot: int) -> "Contents":
         """Return the generation that a snapshot reads."""
-        for end, earlier in self.past:
-            if snapshot < end:
+        if snapshot >= self.begin:
+            return self
+        for end, earlier, _ in self.past:
+            if earlier.begin <= snapshot < end:
                 return earlier
-        return self
+        raise ConflictError("snapshot too old: its rows have been removed", sqlstate=SNAPSHOT_TOO_OLD)
 
     def pinned(self) -> "Contents":
         """Return a frozen copy of the newest state. No commit may run meanwhile."""
@@ -97,6 +104,7 @@ class Contents:
         other = copy(self)
         other.rows, other.spaces, other.past, other.statistics = rows, WeakKeyDictionary(spaces), [], {}
         other.versions, other.cache = OldVersions(self.versions.count), CachedRows(self.disk)
+        other.changes, other.begin = [], -1
         other.sample = KeySample(self.sample.threshold, self.sample.keys)
         return other
 

@@ -135,8 +135,8 @@ class MoveToMemory(Move):
 
     @property
     def is_lost(self) -> bool:
-        """Memory has no place for an earlier generation, which a bulk change may have left just before the move."""
-        return super().is_lost or bool(self.store._contents.past)
+        """Memory has no place for an earlier generation, which may have ended since `is_settled`."""
+        return super().is_lost or bool(self.store._contents.past or self.store._contents.changes)
 
     def _copy(self, writes: dict[Key, Row | None]) -> None:
         old = {key: self._rows.pop(key) for key in writes if key in self._rows}

@@ -1,4 +1,4 @@
-"""The row versions that open snapshots need of a table on disk. They stay in memory.
+"""The row versions that the snapshots of one generation need of a table on disk. They stay in memory.
 
 The disk has only the newest rows and their index entries. A reader discards what it finds there of rows that have changed
 since its snapshot, and takes these rows and their entries from here.
@@ -6,7 +6,7 @@ since its snapshot, and takes these rows and their entries from here.
 
 from bisect import bisect_right
 from collections import OrderedDict
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from operator import itemgetter
 from typing import Final
 from weakref import ref
@@ -78,6 +78,20 @@ class OldVersions:
         """Whether a commit after a snapshot has changed a key."""
         chain = self.chains.get(key)
         return chain is not None and chain[0] > snapshot
+
+    def changed_keys(self, snapshot: int, among: Collection[Key] | None) -> list[Key]:
+        """See `Storage.changed_keys`."""
+        if among is None:
+            return list(self.former_rows(snapshot))
+        # A long transaction asks for all its writes in each statement.
+        is_long = isinstance(among, Mapping) and len(self.chains) < len(among)
+        if is_long and not any(map(among.__contains__, self.former_rows(snapshot))):
+            return []
+        return [key for key in filter(self.chains.__contains__, among) if self.has_changed(key, snapshot)]
+
+    def last_changes(self, floor: int) -> dict[Key, int]:
+        """Return the keys that `prune` would forget, each with the version of its last change."""
+        return {key: chain[0] for key, chain in self.chains.items() if chain[0] <= floor}
 
     def former_rows(self, snapshot: int, since: int | None = None) -> dict[Key, Row | None]:
         """Return what a snapshot sees of the keys that have changed after it, or after the later version `since`."""

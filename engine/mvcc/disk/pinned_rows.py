@@ -4,18 +4,20 @@ from collections.abc import ItemsView, Iterator, Mapping, ValuesView
 from functools import cached_property
 from itertools import chain, compress, islice
 from operator import itemgetter
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.layouts import Item
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.versions import Key, Row
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.disk.contents import Contents
 
 
 class PinnedRows(Mapping[Key, Row]):
     """The rows of one snapshot, read on demand. Writes that are not a dict must stay unchanged."""
 
-    def __init__(self, contents: Contents, snapshot: int, writes: Writes) -> None:
+    def __init__(self, contents: "Contents", snapshot: int, writes: Writes) -> None:
         self._space, self._layouts, self._encode = contents.rows.pinned(), contents.layouts, contents.encode
         self._former, self._committed_count = (
             contents.versions.former_rows(snapshot),

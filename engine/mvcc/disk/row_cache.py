@@ -74,6 +74,12 @@ class CachedRows:
             self.young, self.old = {}, {}
             self.writes += 1
 
+    def move_to(self, other: "CachedRows") -> None:
+        """Give the rows to the next generation. They are copied, because a reader may still hold these dicts."""
+        with self.shared.lock:
+            other.young, other.old = self.young.copy(), self.old.copy()
+        self.clear()
+
     def _add(self, items: Mapping[bytes, Item | None], size: int) -> None:
         shared = self.shared
         self.young.update(items)

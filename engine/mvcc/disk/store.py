@@ -5,20 +5,30 @@ Transactions and plans refer to a table by its store, so a move keeps the object
 touches rows.
 """
 
-from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from copy import copy
-from itertools import chain, islice, repeat
+from itertools import islice, repeat
 from typing import Any, ClassVar, cast
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.disk import conflicts, estimates, index_reads, inverted_scan, short_reads, successors
+from exdbsql.engine.mvcc.disk import (
+    conflicts,
+    estimates,
+    generations,
+    index_reads,
+    inverted_scan,
+    short_reads,
+    successors,
+)
 from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild, DiskTableBuild
+from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.dots import move_dots
 from exdbsql.engine.mvcc.disk.entry_keys import END, entry_keys
+from exdbsql.engine.mvcc.disk.generations import Generation
 from exdbsql.engine.mvcc.disk.layouts import Columns
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.disk.ranges import stretches
@@ -27,6 +37,7 @@ from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.history import forget_predecessors
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.journal import Journal
+from exdbsql.engine.mvcc.memory import COLUMN_BYTES, ROW_BYTES
 from exdbsql.engine.mvcc.shortcuts import Shortcuts
 from exdbsql.engine.mvcc.storage import NEWEST, PLACES, Inheritance, Select, Writes
 from exdbsql.engine.mvcc.table import TableStore
@@ -34,7 +45,6 @@ from exdbsql.engine.mvcc.versions import Key, Row, row_at
 from exdbsql.schema.base.allocator import release_when_quiet
 from exdbsql.schema.errors import Error, InternalError
 from exdbsql.schema.model.table import Table
-from exdbsql.schema.types.codec import is_identical
 
 
 class DiskStore(TableStore):
@@ -124,8 +134,11 @@ class DiskStore(TableStore):
         return conflicts.conflicting(self._contents, index, value)
 
     def has_bulk_change_after(self, snapshot: int) -> bool:
-        """Whether a snapshot reads an earlier generation."""
-        return any(end > snapshot for end, _ in self._contents.past)
+        """Whether a large commit or a replacement of all rows has followed a snapshot."""
+        return generations.has_bulk_change_after(self._contents, snapshot)
+
+    def is_frozen_at(self, snapshot: int) -> bool:
+        return snapshot < self._contents.begin
 
     def items_between(self, low: Key | None, high: Key | None) -> Iterator[tuple[Key, Row]]:
         """Yield the newest keys and rows from `low` to before `high`, in key order. None is no bound."""
@@ -138,27 +151,7 @@ class DiskStore(TableStore):
         return bool(self.changed_keys(snapshot, (key,)))
 
     def changed_keys(self, snapshot: int, among: Collection[Key] | None = None) -> list[Key]:
-        """`replace_contents` lists no keys, so across generations the stored rows are compared too."""
-        if self.changed_at <= snapshot:
-            return []
-        newest = self._contents
-        generations = [*(one for end, one in newest.past if end > snapshot), newest]
-        seen, versions = generations[0], newest.versions
-        if seen is newest:
-            if among is None:
-                return list(versions.former_rows(snapshot))
-            # A long transaction asks for all its writes in each statement.
-            is_long = isinstance(among, Mapping) and len(versions.chains) < len(among)
-            if is_long and not any(map(among.__contains__, versions.former_rows(snapshot))):
-                return []
-            return [key for key in filter(versions.chains.__contains__, among) if versions.has_changed(key, snapshot)]
-
-        def has_changed(key: Key) -> bool:
-            is_written = any(one.versions.has_changed(key, snapshot) or key in one.written_next for one in generations)
-            return is_written or not is_identical(seen.get(key), newest.get(key))
-
-        keys = chain(self.rows_at(snapshot), self.rows_at()) if among is None else among
-        return list(dict.fromkeys(filter(has_changed, keys)))
+        return [] if self.changed_at <= snapshot else generations.changed_keys(self._contents, snapshot, among)
 
     def count(self) -> int:
         return self._contents.versions.count
@@ -171,8 +164,12 @@ class DiskStore(TableStore):
         return self._contents.at(snapshot).versions.count_at(snapshot)
 
     def version_count(self) -> int:
-        contents = self._contents
-        return len(contents.versions.chains) + (contents.versions.count if contents.past else 0)
+        return generations.version_count(self._contents)
+
+    def estimated_bytes(self, count: int) -> int:
+        """Estimate the memory for so many of its rows."""
+        stored = self._contents.row_bytes // (self.count() or 1)
+        return count * (ROW_BYTES + COLUMN_BYTES * len(self.definition.columns) + stored)
 
     def drop_caches(self) -> None:
         self._contents.cache.clear()
@@ -200,17 +197,20 @@ class DiskStore(TableStore):
 
     def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
         self._contents.versions.thin(open_snapshots)
+        self.disk.replaced_bytes += self.estimated_bytes(count)
 
     def prune(self, floor: int | None) -> bool:
         contents = self._contents
-        if contents.past:
-            contents.past = [one for one in contents.past if floor is not None and one[0] > floor]
+        if contents.past or contents.changes:
+            contents.past = [one for one in contents.past if floor is not None and one.end > floor]
+            contents.changes = [one for one in contents.changes if floor is not None and one.latest > floor]
             forget_predecessors(self, NEWEST if floor is None else floor)
         if self.moves:
             self.moves = [one for one in self.moves if floor is not None and one[0] > floor]
         if self._moved_at is not None and (floor is None or floor > self._moved_at):
             self._release_memory()
-        return contents.versions.prune(floor) and not (contents.past or self.moves) and self._moved_at is None
+        has_history = contents.past or contents.changes or self.moves
+        return contents.versions.prune(floor) and not has_history and self._moved_at is None
 
     def _release_memory(self) -> None:
         """Drop the containers that reads from before the move may have used."""
@@ -264,7 +264,7 @@ class DiskStore(TableStore):
         self._contents.spaces.pop(index, None)
         self._contents.space_of(index)
 
-    def begin_bulk(self, version: int, keys: Container[Key]) -> None:
+    def begin_bulk(self, version: int, keys: Collection[Key]) -> None:
         """Let `fill` write `keys` as `version`. No other commit may change the table before that is published."""
         self._begin_generation(version, self._contents.fork(), keys)
 
@@ -276,13 +276,31 @@ class DiskStore(TableStore):
                 contents.spaces[index] = contents.space_of(other)
         self._begin_generation(version, contents)
 
-    def _begin_generation(self, version: int, contents: Contents, keys: Container[Key] = ()) -> None:
+    def end_generation(self) -> None:
+        """Leave the row versions to the snapshots before the last commit. No row changes."""
+        ended = self._contents
+
+        def switch() -> None:
+            contents = ended.fork() if self._contents is ended else self._contents
+            self._begin_generation(self.changed_at, contents, ())
+            self._journals.redirect(ended, contents)
+
+        try:
+            switch()
+        finally:  # An interrupt must not leave the table frozen.
+            switch()
+        self._contents.statistics.update(ended.statistics)
+        ended.cache.move_to(self._contents.cache)
+
+    def _begin_generation(self, version: int, contents: Contents, keys: Collection[Key] | None = None) -> None:
+        """`keys` are those that `version` changes without row versions, or None if they are unknown."""
         self.changed_at, ended = version, self._contents
         if contents is not ended:
             # The copy has no past of its own, so that pruning frees each generation.
             frozen = copy(ended)
-            frozen.past, frozen.written_next = [], keys
-            contents.past = [*ended.past, (version, frozen)]
+            frozen.past, frozen.changes = [], []
+            contents.past, contents.begin = [*ended.past, Generation(version, frozen, keys is None)], version
+            contents.changes = [*ended.changes, BulkKeys(version, keys)] if keys else ended.changes
         self._adopt_contents(contents)
 
     def saved_state(self) -> list[Any]:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
 from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.generations import Generation
 from exdbsql.engine.mvcc.disk.layouts import Item
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
 from exdbsql.engine.mvcc.index import Index
@@ -64,11 +65,16 @@ class DiskTakeover:
     """The :class:`~exdbsql.engine.mvcc.storage.Inheritance` of a store on disk."""
 
     def __init__(self, store: "DiskStore", old: TableStore, without: Collection[Key]) -> None:
-        self._store, self._old = store, old._contents
+        self._store, self._predecessor = store, old
         self._omitted = {key: row for key in without if (row := old.newest(key)) is not None}
         self._count = old.count() - len(self._omitted)
         self._projection: Projection | None = None
         self._indexes: dict[Index, Index] = {}
+
+    @property
+    def _old(self) -> Any:
+        """A generation may end between the calls."""
+        return self._predecessor._contents
 
     def rows(self, projection: Projection) -> None:
         """See `Inheritance`."""
@@ -105,11 +111,12 @@ def follow(store: "DiskStore", old: TableStore) -> None:
         and not (index.is_computed or former.is_computed)
         and (index.definition, index.method) == (former.definition, former.method)
     }
-    for end, generation in (*old._contents.past, (store.rebuilt_at, old._contents)):
+    store._contents.changes, store._contents.begin = old._contents.changes, store.rebuilt_at
+    for end, generation, is_replaced in (*old._contents.past, (store.rebuilt_at, old._contents, True)):
         own, spaces = copy(generation), generation.spaces
-        own.past = []
+        own.past, own.changes = [], []
         own.spaces = WeakKeyDictionary({index: spaces[former] for index, former in alike.items() if former in spaces})
-        store._contents.past.append((end, own))
+        store._contents.past.append(Generation(end, own, is_replaced))
     store._predecessor = old
 
 

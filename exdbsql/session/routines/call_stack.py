@@ -88,8 +88,8 @@ class CallStack:
         start, pinned, loops = txn.statement_start, None, len(self.loops)
         if start is None and (depth == 1 or not activation.is_volatile) and not activation.is_root:
             # The caller reads the transaction itself, so it must get its snapshot back.
-            pinned = txn.keeps_versions, txn.snapshot, txn.position, txn.open_journal().position
-            txn.keeps_versions = True
+            pinned = txn.kept_snapshots, txn.snapshot, txn.position, txn.open_journal().position
+            txn.kept_snapshots += (txn.snapshot,)
         try:
             self.top = activation
             if start is not None and activation.is_volatile and not activation.is_series:
@@ -116,7 +116,7 @@ class CallStack:
             if self.loops:
                 self.end_loops(loops)
             if pinned is not None:
-                txn.keeps_versions = pinned[0]
+                txn.kept_snapshots = pinned[0]
                 if txn.snapshot != pinned[1] and txn.open_journal().position == pinned[3]:
                     txn.snapshot, txn.position = pinned[1:3]
 

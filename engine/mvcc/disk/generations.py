@@ -1,0 +1,89 @@
+"""The earlier states of a table on disk. RocksDB keeps their rows, so an old snapshot costs little memory.
+
+A *generation* serves the snapshots of a range of versions. It ends at a large commit, or when one of its snapshots has
+grown old. Its key spaces are then frozen, and its row versions in memory stop growing.
+
+A generation that no snapshot reads is dropped, and the newest one is pruned for its own snapshots alone. The keys of the
+removed versions are first added to `Contents.changes`. A reader takes these steps in reverse order.
+"""
+
+from collections.abc import Collection, Iterable, Mapping
+from itertools import chain
+from typing import TYPE_CHECKING, NamedTuple
+
+from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys, ChangedKeys
+from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
+from exdbsql.engine.mvcc.snapshots import Readers
+from exdbsql.engine.mvcc.storage import NEWEST
+from exdbsql.engine.mvcc.versions import Key
+from exdbsql.schema.types.codec import is_identical
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.disk.contents import Contents
+
+
+class Generation(NamedTuple):
+    """The contents for the snapshots before `end`. If it `is_replaced`, nothing lists the keys that `end` changed."""
+
+    end: int
+    contents: "Contents"
+    is_replaced: bool
+
+
+def changed_keys(newest: "Contents", snapshot: int, among: Collection[Key] | None) -> list[Key]:
+    """See `Storage.changed_keys`."""
+    found = newest.versions.changed_keys(snapshot, among)
+    past = [one for one in newest.past if one.end > snapshot]
+    changes = [one for one in newest.changes if one.latest > snapshot]
+    if not (past or changes):
+        return found
+    listed = dict.fromkeys(chain(found, *(one.contents.versions.changed_keys(snapshot, among) for one in past)))
+    replaced = next((one.contents for one in past if one.is_replaced), None)
+
+    def has_changed(key: Key) -> bool:
+        if key in listed or any(one.has_changed(key, snapshot) for one in changes):
+            return True
+        return replaced is not None and not is_identical(replaced.get(key), newest.get(key))
+
+    if among is not None:
+        return list(dict.fromkeys(filter(has_changed, among)))
+    listed.update(dict.fromkeys(key for one in changes for key in one.keys_since(snapshot)))
+    stored: Iterable[Key] = chain(PinnedRows(replaced, NEWEST, {}), PinnedRows(newest, NEWEST, {})) if replaced else ()
+    return list(dict.fromkeys(chain(listed, filter(has_changed, stored))))
+
+
+def has_bulk_change_after(newest: "Contents", snapshot: int) -> bool:
+    """Whether a large commit or a replacement of all rows has followed a snapshot."""
+    return any(one.is_replaced and one.end > snapshot for one in newest.past) or any(
+        isinstance(one, BulkKeys) and one.latest > snapshot for one in newest.changes
+    )
+
+
+def version_count(newest: "Contents") -> int:
+    """See `Storage.version_count`."""
+    versions = newest.versions
+    earlier = sum([len(one.contents.versions.chains) + one.is_replaced * versions.count for one in newest.past])
+    return len(versions.chains) + earlier + sum([one.size for one in newest.changes])
+
+
+def drop_unread(newest: "Contents", readers: Readers) -> None:
+    """Remove the generations and row versions that only prove a change to older snapshots."""
+    for one in newest.past:
+        if not (one.is_replaced or readers.any_between(one.contents.begin, one.end)):
+            _remember(newest, one.contents.versions.last_changes(NEWEST))
+            newest.past = [other for other in newest.past if other is not one]
+    floor = readers.floor_from(newest.begin)
+    if newest.past or newest.changes:
+        _remember(newest, newest.versions.last_changes(floor))
+        newest.versions.prune(floor)
+
+
+def _remember(newest: "Contents", versions: Mapping[Key, int]) -> None:
+    """A new record begins when the oldest generation has gone. Overlapping snapshots would keep one for ever."""
+    if versions:
+        last = newest.changes[-1] if newest.changes else None
+        oldest = newest.past[0].contents if newest.past else newest
+        if not isinstance(last, ChangedKeys) or last.begin < oldest.begin:
+            last = ChangedKeys(newest.disk.new_space(), newest.encode, oldest.begin)
+            newest.changes = [*newest.changes, last]
+        last.add(versions)
