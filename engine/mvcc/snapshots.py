@@ -98,6 +98,14 @@ class SnapshotRegistry:
             return min([floor, *self._kept_versions()]) if self._kept else floor
         return None
 
+    def oldest(self) -> tuple[int, object] | None:
+        """The oldest preserved version and who preserves it, for monitoring."""
+        found: list[tuple[int, object]] = [
+            (version, holder) for keeper, version in list(self._kept) if (holder := keeper()) and holder.is_open
+        ]
+        found += [(max(floor, self.least_floor), one) for one, floor in self.holders.copy().items()]
+        return min(found, key=lambda pair: (pair[0], getattr(pair[1], "released", None) is not None), default=None)
+
     def readers(self, newest: int) -> Readers | None:
         """Describe the open and future snapshots, or return None if one is being taken. It needs the commit lock."""
         versions, spans = [newest], []

@@ -28,6 +28,7 @@ from exdbsql.monitoring.status_types import (
     DiskStatus,
     MemberStatus,
     QuorumStatus,
+    SnapshotStatus,
     Status,
     TableStatus,
     TaskStatus,
@@ -41,6 +42,7 @@ if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode
     from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication
+    from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 LOCK_WAIT_S: Final = 0.5
 
@@ -50,6 +52,9 @@ SAMPLE_ROWS: Final = 32
 
 class MonitoredSession(Protocol):
     """An open session."""
+
+    pid: int
+    block: TransactionBlock
 
     @property
     def state(self) -> str:
@@ -111,6 +116,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         backup=backup,
         exchanges=exchanges,
         failed_tasks=tasks,
+        oldest_snapshot=_oldest_snapshot(database),
         durable=database.storage is not None,
         memory_limit=database.engine.memory_limit,
         table_budget=database.engine.placement.budget,
@@ -131,6 +137,14 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
             for role_id, one in list(statistics.slow)
         ),
     )
+
+
+def _oldest_snapshot(database: MonitoredDatabase) -> SnapshotStatus | None:
+    oldest, newest = database.engine.snapshots.oldest(), database.engine.head[0]
+    if oldest is None or oldest[0] == newest:
+        return None
+    pids = (session.pid for session in database.sessions() if session.block.transaction is oldest[1])
+    return SnapshotStatus(newest - oldest[0], next(pids, None))
 
 
 def may_read_statements(access: Access, user: str, role_id: int) -> bool:

@@ -184,6 +184,19 @@ class TaskStatus:
 
 
 @lazy_dataclass(frozen=True)
+class SnapshotStatus:
+    """An open snapshot.
+
+    Attributes:
+        commits_behind: the commits that this node has applied since.
+        pid: the session whose transaction has it. It is None for a cursor, a backup and other work of the node.
+    """
+
+    commits_behind: int
+    pid: int | None
+
+
+@lazy_dataclass(frozen=True)
 class Status:
     """The status of one node or standalone database.
 
@@ -199,6 +212,7 @@ class Status:
         disk: None until something is on disk.
         discarded_files: the names of the scripts with discarded rows in `state_dir`.
         failed_tasks: the background tasks of the database and its process that have ever failed.
+        oldest_snapshot: None if no snapshot keeps old rows.
     """
 
     database: str
@@ -222,3 +236,4 @@ class Status:
     discarded_files: tuple[str, ...] = ()
     failed_tasks: tuple[TaskStatus, ...] = ()
     health: str = "healthy"
+    oldest_snapshot: SnapshotStatus | None = None

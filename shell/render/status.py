@@ -55,6 +55,9 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         reads = disk["cache_hits"] + disk["cache_misses"]
         rate = f", hit rate {disk['cache_hits'] / reads:.0%}" if reads else ""
         yield "On disk", f"{_size(disk['file_bytes'])}, cache {_size(disk['cache_bytes'])}{rate}"
+    if snapshot := status.get("oldest_snapshot"):
+        owner = f"session {snapshot['pid']}" if snapshot["pid"] else "a cursor or a task of the node"
+        yield "Old snapshot", f"held by {owner}, later commits {snapshot['commits_behind']}"
     if status["backup"] is not None:
         yield "Last backup", _backup(status["backup"])
     for task in status.get("failed_tasks", ()):

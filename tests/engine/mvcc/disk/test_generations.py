@@ -1,6 +1,7 @@
 """Old snapshots of a table on disk keep their rows and their conflicts, while the versions in memory stay few."""
 
 from contextlib import ExitStack, closing
+from dataclasses import asdict
 from random import Random
 
 import pytest
@@ -8,7 +9,9 @@ import pytest
 import exdbsql
 from exdbsql.engine.mvcc.disk import old_snapshots
 from exdbsql.engine.txn import state
+from exdbsql.monitoring.status import database_status
 from exdbsql.schema.errors import ConflictError
+from exdbsql.shell.render.status import status_lines
 
 ROWS = 300
 
@@ -118,3 +121,11 @@ def test_ddl_keeps_the_rows_of_an_old_snapshot(connect, change):
     for key in range(ROWS, ROWS + 20):
         writer.execute("INSERT INTO t VALUES (?, 0)", (key,))
     assert old.execute("SELECT count(*) FROM t WHERE v = 0 AND id >= 10").fetchall() == [(ROWS - 10,)]
+
+
+def test_the_status_names_the_oldest_snapshot(connect):
+    connect("BEGIN ISOLATION LEVEL READ COMMITTED", "TABLE t")
+    old, writer = connect("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE t"), connect()
+    update_each(writer, range(ROWS))
+    status = database_status(old.session._database)
+    assert f"held by session {old.session.pid}, later commits {ROWS}" in " ".join(status_lines(asdict(status)))
