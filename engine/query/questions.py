@@ -9,14 +9,16 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from itertools import product
 from math import prod
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, Protocol
 
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.estimates import positions
 from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query import histograms
 from exdbsql.engine.query.codegen.operands import (
     compile_filters,
     compile_list,
@@ -54,6 +56,14 @@ COUNT_CLASSES: Final = tuple(max(0, bits - 3) // 3 for bits in range(65))
 FINE_CLASSES: Final = tuple(bits // 2 for bits in range(65))
 """Rows of a small table or of a sample are below 2, 8, 32 and so on. Each may join many rows of a large table."""
 _LARGEST: Final = 2**62
+
+
+class Estimator(Protocol):
+    """A store, or the module :mod:`.histograms`."""
+
+    def estimate_value(self, index: Index, value: Any, overlay: Overlay | None) -> int: ...
+
+    def estimate_range(self, index: Index, start: Bound, stop: Bound, overlay: Overlay | None) -> int: ...
 
 
 class Execution(NamedTuple):
@@ -149,9 +159,16 @@ def operands(access: RangeAccess) -> tuple[Any, ...]:
     return *(prefix or access.prefix), access.low, access.high, *tested
 
 
-def entry_count(index: Index, access: RangeAccess, catalog: Catalog) -> Ask:
+def sampled_entry_count(index: Index, access: RangeAccess, typical: int, catalog: Catalog) -> Ask:
+    """Like `entry_count`, from :mod:`.histograms`. What the sample misses is rare, and at most `typical`."""
+    ask = entry_count(index, access, catalog, histograms)
+    rare = min(typical, index.store.count() // (2 * histograms.SAMPLE_ROWS) + 1)
+    return lambda txn, buffers, p: ask(txn, buffers, p) or rare
+
+
+def entry_count(index: Index, access: RangeAccess, catalog: Catalog, source: Estimator | None = None) -> Ask:
     """About how many entries does an access read? A few keys of a long list stand for all."""
-    store, count = index.store, _counter(index, access, catalog)
+    store, count = index.store, _counter(index, access, catalog, source or index.store)
     flags = access.lists or (False,) * len(access.prefix)
     # A NULL in an expression that is not nullable stands for IS NULL.
     compared = [at for at, one in enumerate(access.prefix) if one.nullable or flags[at]]
@@ -184,9 +201,9 @@ def entry_count(index: Index, access: RangeAccess, catalog: Catalog) -> Ask:
     return of_lists
 
 
-def _counter(index: Index, access: RangeAccess, catalog: Catalog) -> _Counter:
+def _counter(index: Index, access: RangeAccess, catalog: Catalog, store: Estimator) -> _Counter:
     """The function that counts the entries of one prefix."""
-    store, order, is_bare = index.store, index.order, index.width == 1
+    order, is_bare = index.order, index.width == 1
     if len(access.prefix) == index.width:
         return lambda txn, p, key, overlay: store.estimate_value(index, key[0] if is_bare else key, overlay)
     if access.alternatives:

@@ -29,8 +29,10 @@ from exdbsql.engine.partitions.tree import PartitionTree
 from exdbsql.engine.query import questions
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.codegen.operands import compile_filters, is_known_early, listed_values, reads_session
+from exdbsql.engine.query.histograms import SAMPLE_ROWS, histograms_of
 from exdbsql.engine.query.ir.call_costs import is_costly
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InArray, InList, Param, ParamList
+from exdbsql.engine.query.ir.leakproof import is_leakproof
 from exdbsql.engine.query.ir.plan import (
     Access,
     Join,
@@ -64,7 +66,6 @@ from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.values import date_style
 
-SAMPLE_ROWS: Final = 200
 _SMALL_TABLE: Final = 32
 _FEW_ROWS: Final = 1000
 _SHARE_OF_NARROW_RANGE: Final = 0.02
@@ -185,7 +186,9 @@ class DatabaseStatistics:
         compiled = partial(questions.entry_count, index, span)
         typical, classes = partial(_typical_count, index, span), FINE_CLASSES if is_small else COUNT_CLASSES
         if self._is_concealed(table):
-            return typical() if is_known_early(questions.operands(span)) else None
+            if span.alternatives or index.is_functional:
+                return typical() if is_known_early(questions.operands(span)) else None
+            compiled = partial(questions.sampled_entry_count, index, span, typical())
         return self._estimate((table, span, is_small), questions.operands(span), compiled, typical, classes)
 
     def looked_up(self, scan: Scan, column: Column) -> Expr | None:
@@ -209,7 +212,7 @@ class DatabaseStatistics:
         return None
 
     def _is_concealed(self, table: str) -> bool:
-        """Whether a table may have hidden rows. Neither its estimates nor its plans may then depend on given values."""
+        """Whether a table may have hidden rows. Only :mod:`.histograms` may then tell about given values."""
         if self.context is None or not self.context.concealed:
             return False
         above = self.database.dictionary.tables[table].partition_of
@@ -445,7 +448,9 @@ class DatabaseStatistics:
 
     def _is_testable(self, condition: Expr, scan: Scan) -> bool:
         """Whether the sample can tell: the condition speaks of this table alone, and of values that are known."""
-        return is_known_early(condition, scan.rel) and self._are_known(condition) and not self._is_concealed(scan.table)
+        if self._is_concealed(scan.table) and (self.tree(scan.table) or not is_leakproof(condition, scan.rel)):
+            return False
+        return is_known_early(condition, scan.rel) and self._are_known(condition)
 
     def ask_samples(self, parts: Any) -> None:
         """Repeat the test of each sampled filter in each execution, if a join's plan scans a large table anyway."""
@@ -489,6 +494,8 @@ class DatabaseStatistics:
         return self._literal_values
 
     def _sample(self, name: str) -> list[Any]:
+        if self._is_concealed(name) and not self.tree(name):
+            return histograms_of(self.database.tables[name]).rows
         found = self._samples.get(name)
         if found is None:
             found = self._samples[name] = (self._partitions(name) or self.database.tables[name]).sample(SAMPLE_ROWS)

@@ -169,14 +169,25 @@ def test_a_policy_uses_an_index(ann):
 
 
 @pytest.mark.parametrize("relation", ["doc", "guarded"])
-def test_estimates_do_not_depend_on_hidden_values(admin, ann, relation):
+def test_only_leakproof_conditions_see_a_lasting_sample(admin, ann, relation):
     def plan(condition, value):
         return str(rows(ann, f"EXPLAIN SELECT * FROM {relation} WHERE {condition.format(value)}")).replace(value, "")
 
-    for condition in ("n = {}", "n >= {}", "n IN (5, {})", "n - 1 < {}"):
-        assert plan(condition, "2147483647") == plan(condition, "2147483646")
-    for condition in ("body = '{}'", "body >= '{}'", "body LIKE '{}%'"):
-        assert plan(condition, "secret") == plan(condition, "unused")
+    assert plan("n - 1 < {}", "2147483647") == plan("n - 1 < {}", "2147483646")
+    assert plan("body LIKE '%{}%'", "secret") == plan("body LIKE '%{}%'", "unused")
+    assert plan("n = {}", "2147483647") != plan("n = {}", "2147483646")
+    assert plan("body = '{}'", "secret") != plan("body = '{}'", "unused")
+    admin.execute("UPDATE doc SET n = 7777, body = 'recent' WHERE tenant = 2")
+    for condition in ("n = {}", "n >= {}", "n IN (5, {})"):
+        assert plan(condition, "7777") == plan(condition, "7778")
+    assert plan("body = '{}'", "recent") == plan("body = '{}'", "unused")
+
+
+@pytest.mark.parametrize(
+    ("condition", "index"), [("n = 21", "doc_n_idx"), ("id > 1195", "doc_pkey"), ("n > 9", "by_tenant")]
+)
+def test_a_policy_keeps_the_best_index(ann, condition, index):
+    assert index in str(rows(ann, f"EXPLAIN SELECT * FROM doc WHERE {condition}"))
 
 
 def test_errors_omit_values(ann):
