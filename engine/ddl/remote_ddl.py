@@ -13,6 +13,7 @@ from exdbsql.engine.mvcc.batches import batches_of
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.commits import check_first_committer
 from exdbsql.engine.txn.rebuilds import RowChange, key_change, moved_writes
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
@@ -74,8 +75,11 @@ def _check_unchanged(txn: Transaction, overlay: Overlay) -> None:
     ):
         raise constraints.missing_table_conflict(store.name)
     txn.check_stale_keys(store)
+    if store.is_frozen_at(version := txn.snapshot):  # A released snapshot may have lost its generation.
+        check_first_committer(store, overlay.writes, version)
+        version = store.changed_at
     for batch in batches_of(overlay.writes):
-        seen = dict(zip(batch, store.get_many(batch, txn.snapshot), strict=True))
+        seen = dict(zip(batch, store.get_many(batch, version), strict=True))
         for old, new, change in steps:
             seen = dict(moved_writes(old, new, seen, change))
         for (key, row), now in zip(seen.items(), newest.get_many(seen), strict=True):

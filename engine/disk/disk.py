@@ -68,7 +68,7 @@ class Disk:
         damage: describes a file of the database that is known to be damaged, or is "". `damaged_files` sets it.
         shortage: says why writes are refused for lack of space, or is "". `reserve` sets it.
         compactions: counts the compactions of deleted data.
-        replaced_bytes: estimates the rows that commits have replaced beside open snapshots, since their last review.
+        replaced_bytes: estimates the rows that commits have replaced since the last review of old snapshots.
     """
 
     def __init__(

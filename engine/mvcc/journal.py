@@ -16,6 +16,11 @@ class Journal:
         self.rows = rows
         self.former: dict[Key, Row | None] = {}
 
+    def follows(self, rows: object) -> bool:
+        """Whether it has recorded all changes of `rows`. The answer also holds during `Journals.redirect`."""
+        own = self.rows
+        return getattr(own, "lineage", own) is getattr(rows, "lineage", rows)
+
     def take(self) -> dict[Key, Row | None]:
         """Return what was recorded, and start again."""
         former, self.former = self.former, {}

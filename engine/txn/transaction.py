@@ -137,7 +137,7 @@ class Transaction(Reads):
         has_one_snapshot: whether `refresh` has never moved the snapshot.
         defers_key_change: whether a row that still references a removed value may be due to an UPDATE under a deferred
             NO ACTION. Running the transaction again would not remove that row.
-        kept_snapshots: those that running statements go on reading if it takes a newer one.
+        kept_snapshots: the snapshots of the running statements that call routines.
         released: None unless pruning may have passed its snapshot.
         is_aborted: whether it has failed without a savepoint, and so can only roll back.
         statement_start: what a routine that is not volatile must read, or None if no running statement writes.

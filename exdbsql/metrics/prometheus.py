@@ -63,8 +63,8 @@ class _StatusCollector(Collector):
         add("start_time_seconds", status.started_at, "When the database was opened, as Unix time.")
         add("memory_limit_bytes", status.memory_limit, "The memory limit for rows.")
         add("table_budget_bytes", status.table_budget, "The memory beyond which tables move to disk.")
-        behind = status.oldest_snapshot.commits_behind if status.oldest_snapshot else 0
-        add("oldest_snapshot_commits", behind, "The commits since the oldest open snapshot.")
+        age_s = status.oldest_snapshot.age_s if status.oldest_snapshot else 0
+        add("oldest_snapshot_seconds", age_s, "The age of the transaction with the oldest snapshot.")
         if (disk := status.disk) is not None:
             add("disk_file_bytes", disk.file_bytes, "The size of the table files.")
             add("disk_cache_bytes", disk.cache_bytes, "The memory for caches and write buffers of tables on disk.")

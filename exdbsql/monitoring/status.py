@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
-from time import monotonic, time
+from time import monotonic, perf_counter, time
 from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.backup.source import BackupSource
@@ -143,8 +143,10 @@ def _oldest_snapshot(database: MonitoredDatabase) -> SnapshotStatus | None:
     oldest, newest = database.engine.snapshots.oldest(), database.engine.head[0]
     if oldest is None or oldest[0] == newest:
         return None
-    pids = (session.pid for session in database.sessions() if session.block.transaction is oldest[1])
-    return SnapshotStatus(newest - oldest[0], next(pids, None))
+    for session in database.sessions():
+        if session.block.transaction is oldest[1]:
+            return SnapshotStatus(session.pid, perf_counter() - began if (began := session.block.started) else None)
+    return SnapshotStatus()
 
 
 def may_read_statements(access: Access, user: str, role_id: int) -> bool:

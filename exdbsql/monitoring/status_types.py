@@ -188,12 +188,12 @@ class SnapshotStatus:
     """An open snapshot.
 
     Attributes:
-        commits_behind: the commits that this node has applied since.
         pid: the session whose transaction has it. It is None for a cursor, a backup and other work of the node.
+        age_s: the age of that transaction, if it is known.
     """
 
-    commits_behind: int
-    pid: int | None
+    pid: int | None = None
+    age_s: float | None = None
 
 
 @lazy_dataclass(frozen=True)

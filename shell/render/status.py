@@ -57,7 +57,8 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         yield "On disk", f"{_size(disk['file_bytes'])}, cache {_size(disk['cache_bytes'])}{rate}"
     if snapshot := status.get("oldest_snapshot"):
         owner = f"session {snapshot['pid']}" if snapshot["pid"] else "a cursor or a task of the node"
-        yield "Old snapshot", f"held by {owner}, later commits {snapshot['commits_behind']}"
+        age = f", open for {timedelta(seconds=int(snapshot['age_s']))}" if snapshot["age_s"] else ""
+        yield "Old snapshot", f"held by {owner}{age}"
     if status["backup"] is not None:
         yield "Last backup", _backup(status["backup"])
     for task in status.get("failed_tasks", ()):

@@ -89,7 +89,7 @@ class Build(ABC):
     def is_lost(self) -> bool:
         """Whether the source has moved or replaced its rows without telling the journal."""
         journal = self._journal
-        return journal is not None and journal.rows is not self.source._followed()
+        return journal is not None and not journal.follows(self.source._followed())
 
     def begin_pass(self, *, follows: bool = True) -> None:
         """Capture the rows of the next pass, while the source cannot change. Without `follows`, it is the only one."""

@@ -1,4 +1,4 @@
-"""Applies spilled writes to a table on disk, as a new generation (:mod:`.contents`).
+"""Applies spilled writes to a table on disk, as a new generation (:mod:`.generations`).
 
 | Case | Work |
 |---|---|

@@ -12,7 +12,8 @@ class ChangedKeys:
     """The version of each key's last change.
 
     Attributes:
-        begin, latest: the bounds of those versions.
+        begin: that of the generation which was the oldest when the record was made.
+        latest: the highest recorded version.
         size: at least the number of keys.
     """
 

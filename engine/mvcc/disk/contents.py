@@ -56,6 +56,7 @@ class Contents:
         past: the earlier generations that snapshots may need, oldest first.
         changes: the changed keys that the row versions of these generations and of this one lack.
         begin: the first version that it serves.
+        lineage: shared by the generations between which no row has changed, so that a journal can follow them.
         row_bytes: the estimated size of all encoded rows.
         written: counts the changed rows.
         statistics: what :mod:`.estimates` has derived from `sample`.
@@ -69,12 +70,17 @@ class Contents:
         self.versions, self.cache, self.sample = OldVersions(), CachedRows(disk), KeySample()
         self.past: list[Generation] = []
         self.changes: list[ChangedKeys | BulkKeys] = []
-        self.begin = -1
+        self.begin, self.lineage = -1, object()
         self.row_bytes = self.written = 0
         self.statistics: dict[object, Any] = {}
         self._size_of = size_estimator(row_size_function, store.definition)
 
     # Generations
+
+    @property
+    def has_past(self) -> bool:
+        """Whether it keeps anything for the snapshots of earlier generations."""
+        return bool(self.past or self.changes)
 
     def at(self, snapshot: int) -> "Contents":
         """Return the generation that a snapshot reads."""
@@ -104,7 +110,7 @@ class Contents:
         other = copy(self)
         other.rows, other.spaces, other.past, other.statistics = rows, WeakKeyDictionary(spaces), [], {}
         other.versions, other.cache = OldVersions(self.versions.count), CachedRows(self.disk)
-        other.changes, other.begin = [], -1
+        other.changes, other.begin, other.lineage = [], -1, object()
         other.sample = KeySample(self.sample.threshold, self.sample.keys)
         return other
 
@@ -203,7 +209,9 @@ class Contents:
         for _, _, old, row in changes:
             if old is None:
                 counts.inserted += 1
-            elif row is None:
+                continue
+            self.disk.replaced_bytes += self._size_of(old)
+            if row is None:
                 counts.deleted += 1
             else:
                 counts.updated += 1

@@ -67,19 +67,19 @@ def version_count(newest: "Contents") -> int:
 
 
 def drop_unread(newest: "Contents", readers: Readers) -> None:
-    """Remove the generations and row versions that only prove a change to older snapshots."""
+    """Remove the generations and row versions that no snapshot reads. Their keys stay in `Contents.changes`."""
     for one in newest.past:
         if not (one.is_replaced or readers.any_between(one.contents.begin, one.end)):
             _remember(newest, one.contents.versions.last_changes(NEWEST))
             newest.past = [other for other in newest.past if other is not one]
     floor = readers.floor_from(newest.begin)
-    if newest.past or newest.changes:
+    if newest.has_past:
         _remember(newest, newest.versions.last_changes(floor))
         newest.versions.prune(floor)
 
 
 def _remember(newest: "Contents", versions: Mapping[Key, int]) -> None:
-    """A new record begins when the oldest generation has gone. Overlapping snapshots would keep one for ever."""
+    """Record changed keys. Each oldest generation has its own record, so records expire although snapshots overlap."""
     if versions:
         last = newest.changes[-1] if newest.changes else None
         oldest = newest.past[0].contents if newest.past else newest

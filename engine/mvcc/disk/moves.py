@@ -48,8 +48,7 @@ class Move(ABC):
     def is_lost(self) -> bool:
         """Whether a step has failed, or the table has changed in a way that the journal does not tell."""
         store = self.store
-        rows = store._contents if store.is_on_disk else store._rows
-        has_changed = self._journal.rows is not rows or self._indexes != store.secondary_indexes()
+        has_changed = not self._journal.follows(store._followed()) or self._indexes != store.secondary_indexes()
         return bool(self._is_broken or store.dropped or has_changed)
 
     def step(self) -> bool:
@@ -136,7 +135,7 @@ class MoveToMemory(Move):
     @property
     def is_lost(self) -> bool:
         """Memory has no place for an earlier generation, which may have ended since `is_settled`."""
-        return super().is_lost or bool(self.store._contents.past or self.store._contents.changes)
+        return super().is_lost or self.store._contents.has_past
 
     def _copy(self, writes: dict[Key, Row | None]) -> None:
         old = {key: self._rows.pop(key) for key in writes if key in self._rows}
@@ -166,5 +165,5 @@ class MoveToMemory(Move):
 
 def is_settled(store: TableStore) -> bool:
     """Whether no build follows a table, and no snapshot reads an earlier place or generation of it."""
-    has_past = store._predecessor is not None or (isinstance(store, DiskStore) and bool(store._contents.past))
+    has_past = store._predecessor is not None or (isinstance(store, DiskStore) and store._contents.has_past)
     return not (has_past or store._journals or store._moved_at is not None)

@@ -37,7 +37,7 @@ from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.history import forget_predecessors
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.journal import Journal
-from exdbsql.engine.mvcc.memory import COLUMN_BYTES, ROW_BYTES
+from exdbsql.engine.mvcc.memory import ROW_BYTES
 from exdbsql.engine.mvcc.shortcuts import Shortcuts
 from exdbsql.engine.mvcc.storage import NEWEST, PLACES, Inheritance, Select, Writes
 from exdbsql.engine.mvcc.table import TableStore
@@ -166,11 +166,6 @@ class DiskStore(TableStore):
     def version_count(self) -> int:
         return generations.version_count(self._contents)
 
-    def estimated_bytes(self, count: int) -> int:
-        """Estimate the memory for so many of its rows."""
-        stored = self._contents.row_bytes // (self.count() or 1)
-        return count * (ROW_BYTES + COLUMN_BYTES * len(self.definition.columns) + stored)
-
     def drop_caches(self) -> None:
         self._contents.cache.clear()
 
@@ -197,11 +192,11 @@ class DiskStore(TableStore):
 
     def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
         self._contents.versions.thin(open_snapshots)
-        self.disk.replaced_bytes += self.estimated_bytes(count)
+        self.disk.replaced_bytes += count * ROW_BYTES  # New keys and large commits count too.
 
     def prune(self, floor: int | None) -> bool:
         contents = self._contents
-        if contents.past or contents.changes:
+        if contents.has_past:
             contents.past = [one for one in contents.past if floor is not None and one.end > floor]
             contents.changes = [one for one in contents.changes if floor is not None and one.latest > floor]
             forget_predecessors(self, NEWEST if floor is None else floor)
@@ -209,8 +204,7 @@ class DiskStore(TableStore):
             self.moves = [one for one in self.moves if floor is not None and one[0] > floor]
         if self._moved_at is not None and (floor is None or floor > self._moved_at):
             self._release_memory()
-        has_history = contents.past or contents.changes or self.moves
-        return contents.versions.prune(floor) and not has_history and self._moved_at is None
+        return contents.versions.prune(floor) and not (contents.has_past or self.moves) and self._moved_at is None
 
     def _release_memory(self) -> None:
         """Drop the containers that reads from before the move may have used."""
@@ -282,6 +276,7 @@ class DiskStore(TableStore):
 
         def switch() -> None:
             contents = ended.fork() if self._contents is ended else self._contents
+            contents.lineage = ended.lineage
             self._begin_generation(self.changed_at, contents, ())
             self._journals.redirect(ended, contents)
 

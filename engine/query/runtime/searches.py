@@ -7,6 +7,7 @@ from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.inverted_index import InvertedIndex
 from exdbsql.engine.mvcc.inverted_scan import Branch
 from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
+from exdbsql.engine.mvcc.storage import NEWEST
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.runtime.scans import scan_lazily
 from exdbsql.engine.txn.reads import Reads
@@ -57,7 +58,7 @@ class Searcher:
         store = self._store
         if store in own or store.changed_at > snapshot:
             return None
-        keys = store.search(self._searches(None, operands), snapshot, None, SHORT_RANGE)
+        keys = store.search(self._searches(None, operands), NEWEST, None, SHORT_RANGE)
         if keys is None or len(keys) > SHORT_RANGE:
             return None
         rows = type(keys)(filter(None, map(store.newest, keys)))

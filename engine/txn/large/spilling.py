@@ -14,7 +14,7 @@ from weakref import WeakKeyDictionary
 
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disk.store import DiskStore
-from exdbsql.engine.mvcc.memory import rows_size_function
+from exdbsql.engine.mvcc.memory import COLUMN_BYTES, ROW_BYTES, rows_size_function
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
@@ -57,7 +57,11 @@ def sampled_size(rows: list[Row], measure: Measure) -> int:
 
 def replaced_bytes(store: TableStore, count: int) -> int:
     """Estimate the old rows of a table on disk that a commit reads into memory, unless its writes are spilled."""
-    return store.estimated_bytes(count) if isinstance(store, DiskStore) else 0
+    if not isinstance(store, DiskStore):
+        return 0
+    return count * (
+        ROW_BYTES + COLUMN_BYTES * len(store.definition.columns) + store.stored_bytes() // (store.count() or 1)
+    )
 
 
 def unmeasured_bytes(database: "EngineState", overlay: Overlay, latest: Writes) -> int:

@@ -7,6 +7,7 @@ from random import Random
 import pytest
 
 import exdbsql
+from exdbsql.engine.ddl.remote_ddl import _check_unchanged
 from exdbsql.engine.mvcc.disk import old_snapshots
 from exdbsql.engine.txn import state
 from exdbsql.monitoring.status import database_status
@@ -103,13 +104,28 @@ def test_a_statement_keeps_its_snapshot_while_its_routines_take_newer_ones(conne
         store.get(0, first + 50)
 
 
+def test_a_released_snapshot_follows_ddl_after_its_generation_is_gone(connect):
+    old = connect("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE t")
+    txn = connect("BEGIN ISOLATION LEVEL READ COMMITTED", "UPDATE t SET v = 9 WHERE id = 299").session.block.transaction
+    update_each(writer := connect())
+    old.execute("ROLLBACK")
+    update_each(writer)
+    (overlay,) = txn.overlays
+    writer.execute("ALTER TABLE t ADD z int")
+    overlay.store.successor = writer.session.engine.table("t"), lambda row: (*row, None)
+    _check_unchanged(txn, overlay)
+    update_each(writer, [299])
+    with pytest.raises(ConflictError, match="299"):
+        _check_unchanged(txn, overlay)
+
+
 def test_a_build_follows_the_next_generation(connect):
     store = connect("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE t").session.engine.table("t")
-    journal = store._new_journal()
+    journal, first = store._new_journal(), store._followed()
     update_each(writer := connect())
     journal.take()
     update_each(writer, [99])
-    assert store._contents.past
+    assert store._contents.past and journal.follows(first)
     assert (journal.rows, journal.take()) == (store._followed(), {99: (99, 1)})
 
 
@@ -128,4 +144,4 @@ def test_the_status_names_the_oldest_snapshot(connect):
     old, writer = connect("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE t"), connect()
     update_each(writer, range(ROWS))
     status = database_status(old.session._database)
-    assert f"held by session {old.session.pid}, later commits {ROWS}" in " ".join(status_lines(asdict(status)))
+    assert f"held by session {old.session.pid}, open for" in " ".join(status_lines(asdict(status)))
