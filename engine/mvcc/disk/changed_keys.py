@@ -14,7 +14,7 @@ class ChangedKeys:
     Attributes:
         begin: that of the generation which was the oldest when the record was made.
         latest: the highest recorded version.
-        size: at least the number of keys.
+        size: the number of keys.
     """
 
     def __init__(self, space: KeySpace, encode: Callable[[Key], bytes], begin: int) -> None:
@@ -23,10 +23,14 @@ class ChangedKeys:
 
     def add(self, versions: Mapping[Key, int]) -> None:
         """Record changes. An earlier one does not replace a later one."""
-        if min(versions.values()) < self.latest:
-            versions = {key: version for key, version in versions.items() if not self.has_changed(key, version)}
-        self.latest, self.size = max([self.latest, *versions.values()]), self.size + len(versions)
-        self._space.write((self._encode(key), pack((key, version))) for key, version in versions.items())
+        stored_keys = list(map(self._encode, versions))
+        known = self._space.get_many(stored_keys)
+        self.latest, self.size = max(self.latest, *versions.values()), self.size + known.count(None)
+        self._space.write(
+            (stored_key, pack(change))
+            for stored_key, change, data in zip(stored_keys, versions.items(), known, strict=True)
+            if data is None or unpack_tuples(data)[1] < change[1]
+        )
 
     def has_changed(self, key: Key, snapshot: int) -> bool:
         """Whether a key has changed after a snapshot."""
