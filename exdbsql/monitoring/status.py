@@ -40,9 +40,9 @@ from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey
 
 if TYPE_CHECKING:
     from exdbsql.cluster.host.node import ClusterNode
+    from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.replication.replicator import Replication
-    from exdbsql.session.transactions.transaction_block import TransactionBlock
 
 LOCK_WAIT_S: Final = 0.5
 
@@ -50,11 +50,21 @@ SAMPLE_ROWS: Final = 32
 """The memory estimate reads this many rows at each end of a table."""
 
 
+class MonitoredBlock(Protocol):
+    """A transaction block. `started` is a time of `perf_counter`, or 0."""
+
+    transaction: Transaction | None
+    started: float
+
+
 class MonitoredSession(Protocol):
     """An open session."""
 
     pid: int
-    block: TransactionBlock
+
+    @property
+    def block(self) -> MonitoredBlock:
+        """Its transaction block."""
 
     @property
     def state(self) -> str:
