@@ -11,13 +11,7 @@ from exdbsql.engine.txn.rebuilds import compiles_current_values
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.startup import in_startup_schema
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction, AttachPartition, SetType, UseIndex
-from exdbsql.schema.model.ddl_statements import (
-    AlterTable,
-    CreateMaterializedView,
-    CreatePartition,
-    CreateTable,
-    DdlStatement,
-)
+from exdbsql.schema.model.ddl_statements import AlterTable, CreatePartition, CreateTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_members import key_columns
 from exdbsql.schema.model.partition_tree import ancestors_of
@@ -35,16 +29,15 @@ def stores_padding(database: EngineState) -> bool:
 
 
 def keeping_padding(statement: CreateTable) -> CreateTable:
-    """Stop the trimming of bpchar in the arrays of a table, and in all columns of a view, except in keys."""
-    table, is_view = statement.table, isinstance(statement, CreateMaterializedView)
+    """Stop the trimming of bpchar in the columns of a table, except in keys."""
+    table = statement.table
     if statement.exclusions:
         return statement
     keyed = {name for keys in (table.unique_keys, table.foreign_keys) for key in keys for name in key.columns}
     keyed.update(key_columns(table))
 
     def padded(column: Column) -> Column:
-        kind = column.type.element or (column.type if is_view else None)
-        applies = kind and kind.trimmed and column.domain is None and column.name not in keyed
+        applies = (column.type.element or column.type).trimmed and column.domain is None and column.name not in keyed
         return replace(column, type=column.type.unconstrained) if applies else column
 
     return replace(statement, table=replace(table, columns=tuple(map(padded, table.columns))))
@@ -55,9 +48,10 @@ def trimming_steps(dictionary: Dictionary, statement: DdlStatement) -> list[Alte
     steps = {}
     for group in _groups(dictionary, statement):
         for table, column in group:
-            if column.keeps_padding and column.type.is_array:
-                # Programs may rely on text[], which CREATE TABLE AS chooses where it cannot store the padding.
-                kind = array_of(TEXT) if any(one.type.element == TEXT for _, one in group) else parse_type("bpchar[]")
+            if column.keeps_padding:
+                # Programs may rely on text, which CREATE TABLE AS chooses where it cannot store the padding.
+                kind = TEXT if any(TEXT in (one.type, one.type.element) for _, one in group) else parse_type("bpchar")
+                kind = array_of(kind) if column.type.is_array else kind
                 root = [table, *ancestors_of(dictionary, table)][-1]
                 action = SetType(column.name, kind, collation=column.collation, only_trims=True)
                 steps[root.name, column.name] = AlterTable(root.name, (action,), role=statement.role)

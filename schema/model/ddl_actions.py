@@ -106,7 +106,7 @@ class RenameConstraint:
 class SetType:
     """``ALTER COLUMN ... TYPE t [USING expression]``; without `using` values convert by assignment.
 
-    With `only_trims`, it removes the padding of a bpchar[] column, so views and other dependents may stay.
+    With `only_trims`, it removes the padding of a bpchar column, so views and other dependents may stay.
     """
 
     name: str

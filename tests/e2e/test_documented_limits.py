@@ -159,7 +159,7 @@ TRUE = {
     "sql": [
         "UPDATE t SET a = 'y', a = 'z' RETURNING a = 'z'",
         "SELECT 'ab' ~ 'a' || 'b'",
-        "CREATE TABLE u (b bpchar); INSERT INTO u VALUES ('a ') RETURNING octet_length(b) = 1",
+        "CREATE TABLE u (b bpchar UNIQUE); INSERT INTO u VALUES ('a ') RETURNING octet_length(b) = 1",
         """SELECT upper('ä' COLLATE "C") = 'Ä'""",
     ],
     "functions": ["SELECT pg_column_size(1) = 4 AND pg_column_size('abc'::text) = 7", "SELECT upper('ß') = 'ß'"],

@@ -63,7 +63,7 @@ def create_table_as(session: CommandSession, transaction: Transaction, statement
     kept = found if statement.on_commit is not None else [storable_type(session, one) for one in found]
     if in_startup_schema():
         found, kept = ([_startup_type(one) for one in kinds] for kinds in (found, kept))
-    stored = [_without_bpchar(kind, stores_padding(session.engine)) for kind in kept]
+    stored = kept if stores_padding(session.engine) else list(map(_without_bpchar, kept))
     types = list(map(stored_type_sql, stored))
     types = [text + collate_sql(one.collation) for text, one in zip(types, query.statement.columns or (), strict=True)]
     parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
@@ -145,8 +145,8 @@ def _startup_type(kind: SqlType) -> SqlType:
     return kind if element is None or is_user_defined(element) or listing("types", element.name) else kind.unconstrained
 
 
-def _without_bpchar(kind: SqlType, keeps_arrays: bool) -> SqlType:
+def _without_bpchar(kind: SqlType) -> SqlType:
     """Values of bpchar without a length are stored as text, which supports all kinds of keys."""
-    if (kind.element or kind) != BPCHAR or (kind.is_array and keeps_arrays):
+    if (kind.element or kind) != BPCHAR:
         return kind
     return array_of(TEXT) if kind.is_array else TEXT

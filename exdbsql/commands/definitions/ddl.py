@@ -58,7 +58,7 @@ def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText
     trimming = trimming_steps(session.dictionary, statement)
     _execute(session, database, replace(ddl, statement=statement), trimming)
     for name in dict.fromkeys(bare_name(step.name) for step in trimming):
-        session.notice(f'the affected bpchar[] columns of table "{name}" no longer keep trailing spaces')
+        session.notice(f'the affected bpchar columns of table "{name}" no longer keep trailing spaces')
 
 
 def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText, trimming: list[AlterTable]) -> None:
