@@ -149,6 +149,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         read=read,
         stream=stream,
         has_effects=Lazy(partial(_has_effects, bound, database)),
+        is_timed=Lazy(partial(_is_timed, bound, database)),
         on_demand=fast_path(_on_demand, first, variants, database),
         spooling=Lazy(lambda: variants.spooling) if variants else first.spooling,
         scanned_stores=scanned_stores(bound, database) if is_query and not locked_tables(context) else (),
@@ -320,8 +321,13 @@ def _read_of_variants(variants: Variants, *arguments: Any) -> ReadFastPath | Non
 
 def _on_demand(first: Variant, variants: Variants | None, database: Catalog) -> Run | None:
     bound = first.bound
-    is_timed = _has_effects(bound, database) or _follows_settings(bound)
-    run = first.on_demand.get() if bound.kind == "select" and not bound.tables and is_timed else None
+    if bound.kind != "select" or bound.tables or bound.query is None:
+        return None
+    # System views have no snapshot, so a cursor must read them when it opens.
+    reads_catalog = any(type(part) is Call and part.name == "system_rows" for part in walk(bound.query))
+    if reads_catalog and not _has_effects(bound, database):
+        return None
+    run = first.on_demand.get()
     return partial(variants.on_demand, run) if run and variants else run
 
 
@@ -329,10 +335,8 @@ def _has_effects(bound: BoundStatement, database: Catalog) -> bool:
     return has_effects(bound.query) and not may_stream(bound, database.dictionary)
 
 
-def _follows_settings(bound: BoundStatement) -> bool:
-    """System views have no snapshot, so a cursor must read them when it opens."""
-    reads_catalog = any(type(part) is Call and part.name == "system_rows" for part in walk(bound.query))
-    return reads_settings(bound.query) and not reads_catalog
+def _is_timed(bound: BoundStatement, database: Catalog) -> bool:
+    return _has_effects(bound, database) or reads_settings(bound.query)
 
 
 def _bounding_stores(bound: BoundStatement, database: Catalog) -> list[TableStore] | None:

@@ -1,10 +1,10 @@
-"""Runs a query that has effects or reads settings on demand, for a cursor or a loop.
+"""Runs a query on demand, for a cursor or a loop.
 
 Its scans read the tables as they were when it was opened. Its locks and volatile calls belong to the statement that
 fetches the row, and a rollback undoes them with that statement. It cannot outlive its transaction.
 """
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import partial
 from itertools import chain, islice
 from typing import Any, Final
@@ -22,7 +22,8 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 
-_BATCH_ROWS: Final = 2000
+_BATCH_ROWS: Final = 200
+AHEAD_ROWS: Final = 50
 
 
 class OpenQuery:
@@ -31,6 +32,7 @@ class OpenQuery:
     Attributes:
         tables: the names of the tables that it reads.
         has_more: whether further rows may follow.
+        has_effects, is_timed: see `PreparedStatement`.
     """
 
     def __init__(
@@ -38,15 +40,15 @@ class OpenQuery:
     ) -> None:
         self._pin = SnapshotPin(txn._database, txn.snapshot)
         self.tables, self.has_more, self.has_effects = tables, True, bool(statement.has_effects.get())
-        self._reads_disk = statement.reads_disk(txn)
+        self.is_timed = bool(statement.is_timed.get())
         self._txn, self._start = txn, StatementStart(txn)
         self._rows: Iterator[Row] | None = in_turn(partial(run, txn, values))
         self._start.opened_by = txn.given_values.current_user
         self._pin.hold()
 
     def batch_size(self, wanted: int) -> int:
-        """How many of the wanted rows to fetch at a time. The effects of one request belong to one statement."""
-        return wanted if self.has_effects else min(wanted, _BATCH_ROWS)
+        """How many rows to fetch for the wanted ones. The effects of one request belong to one statement."""
+        return wanted if self.has_effects else min(wanted if self.is_timed else max(wanted, AHEAD_ROWS), _BATCH_ROWS)
 
     def fetch(self, count: int) -> list[Row]:
         """Compute the next `count` rows, or the rest. Raises 55000 if the query is running, or has failed or ended."""
@@ -64,16 +66,15 @@ class OpenQuery:
             self.close()
         return batch
 
-    def rest(self, first: Iterable[Row], fetch: Callable[["OpenQuery", int], list[Row]]) -> Sequence[Row]:
-        """Return `first` and all remaining rows. Many rows from disk go to a temporary file."""
-        batches = iter(lambda: fetch(self, _BATCH_ROWS) if self.has_more else None, None)
-        rows = chain(first, chain.from_iterable(batches))
-        return buffered(work_area(self._txn), rows) if self._reads_disk else list(rows)
+    def rest(self, fetch: Callable[[int], list[Row]]) -> Sequence[Row]:
+        """Return all remaining rows. Many rows go to a temporary file."""
+        batches = iter(lambda: fetch(_BATCH_ROWS) if self.has_more else None, None)
+        return buffered(work_area(self._txn), chain.from_iterable(batches))
 
     def release_tables(self) -> None:
         """Let DDL change the tables of a query without effects, by computing its remaining rows now."""
         if self.tables and self._rows is not None and not self.has_effects:
-            self._rows, self.has_more, self.tables = iter(self.rest((), OpenQuery.fetch)), True, ()
+            self._rows, self.has_more, self.tables = iter(self.rest(self.fetch)), True, ()
 
     def close(self) -> None:
         """Release the snapshot and the query's memory."""

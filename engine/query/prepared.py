@@ -84,7 +84,8 @@ class PreparedStatement:
         prepare_typed: plans a text with given parameter types, for a dictionary under which this plan is valid.
         read: the fast path of a small query.
         stream: the streaming form of a query, which returns an iterator, or None if this execution must run whole.
-        on_demand: the same for a query that has effects or reads settings. An `OpenQuery` runs it.
+        on_demand: the form for an `OpenQuery`, which may have effects and ends with its transaction.
+        is_timed: whether a query has effects or reads settings, so that no row may be computed ahead.
         has_effects: whether a query locks rows or calls a function that acts.
         spooling: like `call`, for a query with `scanned_stores`. A large result is a `RowFile`.
         scanned_stores: for a query that neither changes nor locks rows, the tables of which it may read many.
@@ -123,6 +124,7 @@ class PreparedStatement:
     read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
     stream: Lazy[Run] = field(repr=False, default_factory=Lazy)
     on_demand: Lazy[Run] = field(repr=False, default_factory=Lazy)
+    is_timed: Lazy[bool] = field(repr=False, default_factory=Lazy)
     has_effects: Lazy[bool] = field(repr=False, default_factory=Lazy)
     spooling: Lazy[Run] = field(repr=False, default_factory=Lazy)
     scanned_stores: Sequence[TableStore | PartitionTree] = field(repr=False, default=())

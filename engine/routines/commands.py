@@ -205,14 +205,13 @@ class Commands:
         builder, count = self.builder, str(node.count)
         if isinstance(node.count, nodes.Sql):
             count = builder.required(builder.value(node.count, INTEGER), "relative or absolute cursor position is null")
-        fetched = (
-            f"{self.host}.fetch(txn, {self.cursor_name(node.cursor)}, {builder.constant(node.direction)}, {count})"
-        )
+        arguments = f"txn, {self.cursor_name(node.cursor)}, {builder.constant(node.direction)}, {count}"
         if node.targets:
-            count, row = self.counted_pair(builder.call(self.targets(node.targets).first, "txn", f"*{fetched}"))
+            fetched = f"*{self.host}.fetch({arguments})"
+            count, row = self.counted_pair(builder.call(self.targets(node.targets).first, "txn", fetched))
             self.store_row(node.targets, row)
         else:
-            count = builder.kept(f"len({fetched}[1])")
+            count = builder.kept(f"{self.host}.move({arguments})")
         self.count(count)
 
     def close(self, node: nodes.Close) -> None:

@@ -140,7 +140,7 @@ class _Host:
     def _refuse_cursor(self, *arguments: Any, **options: Any) -> NoReturn:
         raise not_isolated("a cursor")
 
-    open_cursor = fetch = current_key = close_cursor = _refuse_cursor
+    open_cursor = fetch = move = current_key = close_cursor = _refuse_cursor
 
 
 class _Statement:

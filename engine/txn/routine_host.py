@@ -165,7 +165,7 @@ class RoutineHost(Protocol):
         ...
 
     def loop_rows(self, txn: "Transaction", statement: NestedStatement, values: tuple[Any, ...]) -> Iterable[Row] | int:
-        """Like `NestedStatement.run`, but a query with effects runs on demand. A result without rows is false."""
+        """Like `NestedStatement.run`, but a query runs on demand. A result without rows is false."""
         ...
 
     def end_loop(self) -> None:
@@ -196,6 +196,10 @@ class RoutineHost(Protocol):
 
     def fetch(self, txn: "Transaction", name: str, direction: str, count: int | None) -> tuple[Shape, list[Row]]:
         """Move a cursor "forward", "backward", "absolute" or "relative". A count of None means ALL."""
+        ...
+
+    def move(self, txn: "Transaction", name: str, direction: str, count: int | None) -> int:
+        """Like `fetch`, but only count the rows."""
         ...
 
     def current_key(self, txn: "Transaction", name: str, table: str, changes_key: bool) -> tuple[Any, ...]:

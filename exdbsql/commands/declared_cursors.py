@@ -1,7 +1,7 @@
 """SQL cursors: DECLARE, FETCH, MOVE and CLOSE.
 
-DECLARE starts the query. If the session streams its results, FETCH computes the rows of a large result. A SCROLL cursor
-keeps all its rows. A cursor with neither SCROLL nor NO SCROLL can move backward while it has the rows that it has
+DECLARE starts the query. FETCH computes the rows of a large result. A SCROLL cursor keeps them, if necessary in a
+temporary file. A cursor with neither SCROLL nor NO SCROLL can move backward while it has the rows that it has
 passed. Every cursor is insensitive. A query that has effects or reads settings computes only the fetched rows.
 
 A cursor closes with its transaction. A cursor WITH HOLD survives COMMIT until CLOSE or the end of the session.
@@ -22,6 +22,7 @@ from exdbsql.commands.cursor_keys import KeyChanges, KeyedQuery, keyed_query
 from exdbsql.commands.result_rows import FilePages, ResultRows
 from exdbsql.common.result import Answer, Parameters, Row, Shape
 from exdbsql.engine.query.functions.output_forms import has_output_form, with_names_of_oids
+from exdbsql.engine.query.runtime.spilling.work_area import work_area_in
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
@@ -238,7 +239,8 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         shape = planned.shape if shown == planned.shape.columns else Shape(shape.kind, shown)
     backward = statement.scroll is not False
     history = _history_bytes(session, statement) if backward and more else 0
-    rows = ResultRows(first or [], more, history, scrolls=bool(statement.scroll))
+    area = work_area_in(session.engine, block.given_values.work_memory) if more else None
+    rows = ResultRows(first or [], more, history, area=area, scrolls=bool(statement.scroll))
     if isinstance(more, FilePages):
         rows = ResultRows.complete(more.rows)
     elif statement.scroll and rows.query and rows.query.has_effects:
@@ -319,8 +321,8 @@ def _fetch(session: CommandSession, cursor: OpenCursor, statement: Fetch) -> Ans
             sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
             hint="Declare it with SCROLL option to enable backward scan.",
         )
-    if result.more is not None:
-        session.run_cancellable(result.load, *_needed(statement, cursor.position))
+    if result.more is not None and (needed := _needed(statement, cursor.position))[0] > len(result):
+        session.run_cancellable(result.load, *needed)
     passed, position = _move(len(result), cursor.position, statement)
     if not statement.rows:
         cursor.position = position

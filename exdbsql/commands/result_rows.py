@@ -1,18 +1,19 @@
 """Gives cursors and portals access by position to a result that may arrive in batches."""
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
 from typing import Final, cast
 
 from exdbsql.common.result import NextPage, Row
 from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
+from exdbsql.engine.query.runtime.spilling.work_area import WorkArea
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.types.value_size import memory_size
 
 _SAMPLE_ROWS: Final = 16
+_LOADED_ROWS: Final = 2000
 
 
 @lazy_dataclass(frozen=True)
@@ -46,20 +47,26 @@ class ResultRows:
 
     Args:
         history_bytes: rows that have been passed are kept until the result exceeds this size. None keeps all.
-        scrolls: whether a query on demand is stored whole at that size, so that no row is discarded.
+        scrolls: whether no row is discarded. The rows go to a temporary file if they exceed the `area`.
 
     Attributes:
         kept: the rows from position `start` on.
         more: gives the next batch; None after the last.
     """
 
-    __slots__ = ("_room", "_scrolls", "kept", "more", "start")
+    __slots__ = ("_area", "_history_bytes", "_scrolls", "_size", "kept", "more", "start")
 
     def __init__(
-        self, rows: list[Row], more: NextPage | None = None, history_bytes: int | None = 0, *, scrolls: bool = False
+        self,
+        rows: list[Row],
+        more: NextPage | None = None,
+        history_bytes: int | None = 0,
+        *,
+        area: WorkArea | None = None,
+        scrolls: bool = False,
     ) -> None:
-        self.kept, self.start, self.more, self._room = rows, 0, more, history_bytes
-        self._scrolls = scrolls
+        self.kept, self.start, self.more, self._history_bytes = rows, 0, more, history_bytes
+        self._area, self._scrolls, self._size = area, scrolls, 0
 
     @classmethod
     def complete(cls, rows: Sequence[Row]) -> "ResultRows":
@@ -86,29 +93,33 @@ class ResultRows:
 
     def load(self, end: int, wanted: int) -> None:
         """Compute the rows before position `end`. At least the last `wanted` of them stay available."""
-        with self._computing():
+        most = None if self._scrolls else self._history_bytes
+        try:
             while self.more is not None and len(self) < end:
-                if self._room is not None and self._room <= 0 and (passed := len(self.kept) - wanted) > 0:
-                    if self._scrolls:
-                        self.load_all()
-                        break
+                if most is not None and self._size >= most and (passed := len(self.kept) - wanted) > 0:
                     del self.kept[:passed]
                     self.start += passed
                 batch = self.more(min(end, 2**62) - len(self)) if isinstance(self.more, OnDemand) else self.more()
                 if batch is None:
                     self.more = None
                 elif batch:
-                    self.kept += batch
-                    if self._room is not None and self._room > 0:
-                        self._room -= _estimated_size(batch)
+                    self._keep(batch)
+        except BaseException:
+            self.kept, self.start, self.more = [], 0, _failed
+            raise
+
+    def _keep(self, batch: list[Row]) -> None:
+        self.kept.extend(batch)
+        if isinstance(self.kept, list) and (self._area or self._history_bytes):
+            self._size += _estimated_size(batch)
+            if self._scrolls and self._area and self._size > self._area.size_bytes:
+                self.kept = cast(list[Row], RowFile(self._area, self.kept))
 
     def load_all(self) -> None:
         """Compute and keep the remaining rows."""
-        if not isinstance(more := self.more, OnDemand) or more.query.has_effects:
-            self.load(2**62, 2**62)
-        else:
-            with self._computing():
-                self.kept, self.more = cast(list[Row], more.query.rest(self.kept, more.fetch)), None
+        self._scrolls = True
+        while self.more is not None:
+            self.load(len(self) + _LOADED_ROWS, 0)
 
     def detach(self) -> None:
         """Compute what needs the transaction or its settings: a query on demand, or the start of a stream."""
@@ -116,15 +127,6 @@ class ResultRows:
             self.load_all()
         elif self.is_unstarted_stream:
             self.load(1, 1)
-
-    @contextmanager
-    def _computing(self) -> Iterator[None]:
-        try:
-            yield
-        except BaseException:
-            self.kept.clear()
-            self.start, self.more = 0, _failed
-            raise
 
     def batches(self) -> Iterator[list[Row]]:
         """All rows, for a result without history that has not been read. A batch is valid until the next one is taken."""

@@ -191,6 +191,8 @@ class SessionPlans:
         if transaction is None or transaction.catalog is None or not transaction.takes_locks or self._block.failed:
             return
         if transaction.catalog.base is not self._engine.dictionary and not self._block.has_outer_statement():
+            if (host := transaction.given_values.host) is not None:
+                host.release_tables()
             follow(self._engine, transaction, transaction.catalog)
             self.choose_catalog()
 

@@ -7,7 +7,7 @@
 4. Each batch is cancellable, and has the memory limit of a statement.
 5. The snapshot is released after the last row, after an error, when the answer is dropped and when the session ends.
 
-A query with effects instead runs whole, or as an `OpenQuery` if a cursor or a portal limits its rows.
+Any other query runs whole, or as an `OpenQuery` if a cursor or a portal limits its rows.
 If the query of a cursor reads settings, the first fetch computes the first batch, and its settings apply to all rows.
 """
 
@@ -64,7 +64,7 @@ def _take_batch(rows: Iterator[Row], measured: Sequence[int]) -> tuple[list[Row]
     return batch, len(batch) == BATCH_ROWS
 
 
-def _is_small(planned: PlannedStatement, transaction: Transaction) -> bool:
+def is_small(planned: PlannedStatement, transaction: Transaction) -> bool:
     """Whether the result surely fits into a batch. The streaming form then need not be compiled."""
     stores, rows = planned.statement.bounding_stores.get(), 1
     if stores is None:
@@ -160,17 +160,19 @@ class Streams:
         """Return the first `demand` rows and an `OnDemand`, a stream that waits, or else the result of `whole`."""
         has_effects = bool(planned.statement.has_effects.get())
         is_lazy = has_effects or self.follows_settings
+        if is_lazy and not planned.statement.is_timed.get():
+            is_lazy = not (is_small(planned, transaction) or self._stream(planned, transaction))
         if not is_lazy or (run := planned.on_demand(transaction, fetches_now=bool(self.demand))) is None:
             return whole(transaction, values)
-        if not has_effects and (stream := self._stream_of_tables(planned, transaction)):
+        if not has_effects and planned.tables and (stream := self._stream(planned, transaction)):
             return whole(transaction, values) if self.demand else self._deferred(planned, stream, transaction, values)
         run = with_output_forms(run, [column.type for column in planned.statement.columns or ()], is_lazy=True)
         query = OpenQuery(transaction, run, values, planned.tables, planned.statement)
         return query.fetch(query.batch_size(self.demand)) if self.demand else [], OnDemand(query, self.fetch)
 
-    def _stream_of_tables(self, planned: PlannedStatement, transaction: Transaction) -> Run | None:
+    def _stream(self, planned: PlannedStatement, transaction: Transaction) -> Run | None:
         """Unlike an `OpenQuery`, a stream need not store a large result before DDL."""
-        is_large = self.is_enabled and bool(planned.tables) and not _is_small(planned, transaction)
+        is_large = self.is_enabled and not is_small(planned, transaction)
         return planned.statement.stream.get() if is_large and transaction.catalog is None else None
 
     def _deferred(self, planned: PlannedStatement, run: Run, transaction: Transaction, values: Any) -> RowStream:
@@ -193,7 +195,7 @@ class Streams:
     def start(self, planned: PlannedStatement, transaction: Transaction, values: Any) -> Sequence[Row] | RowStream:
         """Run a query. Return all rows if they fit into one batch, or if the query has no streaming form."""
         # A transaction changes the tables of its own DDL in place.
-        is_whole = transaction.catalog is not None or _is_small(planned, transaction)
+        is_whole = transaction.catalog is not None or is_small(planned, transaction)
         outcome: list[Row] | RowStream | None
         if is_whole or (run := planned.statement.stream.get()) is None:
             outcome = None

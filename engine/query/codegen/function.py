@@ -85,7 +85,7 @@ def compile_stream(
 def compile_on_demand(
     bound: BoundStatement, database: Catalog, *, spills: bool = False
 ) -> Callable[[Any, tuple[Any, ...]], Any]:
-    """Like `compile_stream`, for a query that has effects or reads settings. An `OpenQuery` runs the function."""
+    """Like `compile_stream`, for any query. An `OpenQuery` runs the function."""
     assert bound.query is not None
     module, switch = _module(bound, database, spills, partial(compile_on_demand, bound, database, spills=True))
     module.settings_may_change = True

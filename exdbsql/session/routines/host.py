@@ -20,9 +20,11 @@ from exdbsql.commands.declared_cursors import (
 from exdbsql.commands.planning.statement_cache import read_refused
 from exdbsql.commands.result_rows import OnDemand, ResultRows
 from exdbsql.commands.syntax.control import CreateTableAs, Modes, parse_control
+from exdbsql.common.result import Answer
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.functions.output_forms import with_oids_of_names
-from exdbsql.engine.query.open_query import OpenQuery
+from exdbsql.engine.query.open_query import AHEAD_ROWS, OpenQuery
+from exdbsql.engine.query.runtime.spilling.work_area import work_area
 from exdbsql.engine.routines.compiler import compile_block, compile_routine, compile_trigger
 from exdbsql.engine.txn.routine_host import (
     NestedStatement,
@@ -281,12 +283,23 @@ class SessionHost:
     # Loops and cursors
 
     def loop_rows(self, txn: Transaction, statement: NestedStatement, values: tuple[Any, ...]) -> Iterable[Row] | int:
-        """Like `NestedStatement.run`, but a query with effects runs on demand."""
-        query = statement.open(txn, values, fetches_now=True) if isinstance(statement, NestedPlan) else None
-        stack = self.stack
-        loop = None if query is None else LoopRows(query, partial(stack.fetching, query.fetch), stack.top.may_commit)
+        """Like `NestedStatement.run`, but a query runs on demand."""
+        (rows, query), stack = self._open(txn, statement, values, fetches_now=True), self.stack
+        loop = query and LoopRows(rows, query, partial(stack.fetching, query.fetch), stack.top.may_commit)
         stack.loops.append(loop)
-        return _spooled(statement, txn, values) if loop is None else loop
+        return rows if loop is None else loop
+
+    def _open(
+        self, txn: Transaction, plan: NestedStatement, values: Row, *, fetches_now: bool
+    ) -> tuple[Any, OpenQuery | None]:
+        """Return the first rows and the query for the rest, or the whole outcome, which may be a file."""
+        if not isinstance(plan, NestedPlan):
+            return plan.run(txn, values), None
+        if (query := plan.open(txn, values, fetches_now=fetches_now)) and query.is_timed:
+            return [], query
+        rows = self.stack.fetching(query.fetch, AHEAD_ROWS) if query else plan.run(txn, values, True)
+        plan.short_results = plan.short_results + 1 if isinstance(rows, list) and len(rows) < AHEAD_ROWS else 0
+        return rows, query if query and query.has_more else None
 
     def end_loop(self) -> None:
         """End the innermost loop of `loop_rows`."""
@@ -305,9 +318,9 @@ class SessionHost:
     def _complete_loops(self) -> None:
         """Before the transaction ends, compute the remaining rows of the running loops."""
         for loop in [one for one in self.stack.loops if one is not None]:
-            loop.load(ALL)
+            loop.complete()
         for cursor in self._looped_cursors:
-            self.stack.fetching(partial(cursor.rows.load, ALL), ALL)
+            self.stack.fetching(ResultRows.load_all, cursor.rows)
             cursor.hold = cursor.held = True
 
     def fetched_tables(self) -> Iterable[str]:
@@ -345,9 +358,7 @@ class SessionHost:
             )
         self.stack.use_block(txn)
         keyed = statement.with_keys() if isinstance(statement, NestedPlan) else KeyedQuery("", {})
-        running = keyed.plan or statement
-        query = running.open(txn, values, fetches_now=False) if isinstance(running, NestedPlan) else None
-        rows = _spooled(running, txn, values) if query is None else []
+        rows, query = self._open(txn, keyed.plan or statement, values, fetches_now=False)
         assert isinstance(statement, (NestedPlan, NestedUtility))
         if isinstance(rows, int):
             raise ProgrammingError(
@@ -355,11 +366,11 @@ class SessionHost:
             )
         while name is None or name in self._block.cursors:
             name = f"<unnamed portal {next(self._portals)}>"
-        result = ResultRows(rows, OnDemand(query, self.session.pipeline.streams.fetch) if query else None, None)
+        more = query and OnDemand(query, self.session.pipeline.streams.fetch)
         self._block.cursors[name] = OpenCursor(
             statement.sql,
             statement.shape,
-            result,
+            ResultRows(rows, more, area=work_area(txn), scrolls=True),
             scroll is not False,
             keys=keyed.keys,
             key_changes=keyed.key_changes(txn),
@@ -369,15 +380,23 @@ class SessionHost:
 
     def fetch(self, txn: Transaction, name: str, direction: str, count: int | None) -> tuple[Shape, list[Row]]:
         """Move a cursor, and return the rows on the way."""
+        shape, rows, _, _ = self._fetch(txn, name, direction, count, rows=True)
+        return record_of(shape), with_oids_of_names(rows or [], shape.named_types)
+
+    def move(self, txn: Transaction, name: str, direction: str, count: int | None) -> int:
+        """Like `fetch`, but only count the rows."""
+        return self._fetch(txn, name, direction, count, rows=False)[2]
+
+    def _fetch(self, txn: Transaction, name: str, direction: str, count: int | None, *, rows: bool) -> Answer:
         self.stack.use_block(txn)
         if (cursor := self._block.cursors.get(name)) is not None:
             self._block.locks.effects.append(partial(setattr, cursor, "position", cursor.position))
         count = ALL if count is None else count
         how = turned(direction, count) if direction in ("forward", "backward") else (direction, count)
-        shape, rows, _, _ = self.stack.fetching(
-            self.guard.reentered, partial(run_cursor, self.session, Fetch(name, *how))
+        answer: Answer = self.stack.fetching(
+            self.guard.reentered, partial(run_cursor, self.session, Fetch(name, *how, rows))
         )
-        return record_of(shape), with_oids_of_names(rows or [], shape.named_types)
+        return answer
 
     def current_key(self, txn: Transaction, name: str, table: str, changes_key: bool) -> tuple[Any, ...]:
         """The primary key or the ``ctid`` of the row of a table that a cursor is on."""
@@ -389,8 +408,3 @@ class SessionHost:
         run_cursor(self.session, Close(name))
         if cursor is not None:
             self._block.locks.effects.append(lambda: self._block.cursors.update({name: cursor}))
-
-
-def _spooled(statement: NestedStatement, txn: Transaction, values: tuple[Any, ...]) -> list[Row] | int:
-    """Run a statement for a reader that does not modify its rows, which may then be in a file."""
-    return statement.run(txn, values, True) if isinstance(statement, NestedPlan) else statement.run(txn, values)

@@ -1,7 +1,7 @@
-"""Fetches the rows of PL/pgSQL's FOR loops over queries with effects, in batches of the same sizes as PostgreSQL."""
+"""Fetches the rows of PL/pgSQL's FOR loops. Queries with effects get the batch sizes of PostgreSQL."""
 
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 from exdbsql.engine.mvcc.versions import Row
@@ -14,10 +14,11 @@ _LATER_ROWS: Final = 50
 class LoopRows:
     """The rows of one loop. A routine that may commit reads single rows."""
 
-    def __init__(self, query: OpenQuery, fetch: Callable[[int], list[Row]], may_commit: bool) -> None:
+    def __init__(self, first: list[Row], query: OpenQuery, fetch: Callable[[int], list[Row]], may_commit: bool) -> None:
         self.query, self._fetch, self._may_commit = query, fetch, may_commit
-        self._rows: deque[Row] = deque()
-        self.load(1 if may_commit else _FIRST_ROWS)
+        self._rows = deque(first)
+        self._rest: Iterable[Row] = ()
+        self._load(1 if may_commit else _FIRST_ROWS)
 
     def __bool__(self) -> bool:
         return bool(self._rows)
@@ -26,13 +27,18 @@ class LoopRows:
         while self._rows:
             yield self._rows.popleft()
             if not self._rows:
-                self.load(1 if self._may_commit else _LATER_ROWS)
+                self._load(1 if self._may_commit else _LATER_ROWS)
+        yield from self._rest
 
     def close(self) -> None:
         """End the query."""
         self.query.close()
 
-    def load(self, count: int) -> None:
-        """Compute further rows."""
+    def complete(self) -> None:
+        """Compute the remaining rows."""
         if self.query.has_more:
-            self._rows += self._fetch(count)
+            self._rest = self.query.rest(self._fetch)
+
+    def _load(self, count: int) -> None:
+        if self.query.has_more and not self._rows:
+            self._rows += self._fetch(self.query.batch_size(count))

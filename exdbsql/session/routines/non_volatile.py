@@ -4,6 +4,7 @@ from copy import copy
 from typing import Any
 
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.session.routines.statements import NestedPlan
 
@@ -13,10 +14,17 @@ class NonVolatilePlan(NestedPlan):
 
     _at_start: NestedPlan | None = None
 
+    def _is_unchanged(self, txn: Transaction) -> bool:
+        start = txn.statement_start
+        return start is None or (start.snapshot == txn.snapshot and not start.has_written(self.plan().tables))
+
+    def open(self, txn: Transaction, values: tuple[Any, ...], *, fetches_now: bool) -> OpenQuery | None:
+        """As `NestedPlan.open`."""
+        return NestedPlan.open(self, txn, values, fetches_now=fetches_now) if self._is_unchanged(txn) else None
+
     def run(self, txn: Transaction, values: tuple[Any, ...], spools: bool = False) -> list[Row] | int:
         """As `NestedPlan.run`."""
-        start = txn.statement_start
-        if start is None or (start.snapshot == txn.snapshot and not start.has_written(self.plan().tables)):
+        if self._is_unchanged(txn):
             return NestedPlan.run(self, txn, values, spools)
         if self._at_start is None:
             variables = copy(self._variables)

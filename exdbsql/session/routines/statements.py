@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from copy import copy
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.commands.cursor_keys import KeyedQuery, keyed_query
 from exdbsql.commands.planning.procedures import plan_do
@@ -22,12 +22,16 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.routines.call_stack import CallStack
 from exdbsql.session.routines.context import RoutineSession
+from exdbsql.session.streams import is_small
+
+_SHORT_RESULTS: Final = 8
 
 
 class NestedPlan:
     """A :class:`~exdbsql.engine.txn.routine_host.NestedStatement` that has a plan.
 
     Attributes:
+        short_results: how many loops or cursors in a row have had few rows, as inner loops do.
         planned: the plan for the definitions that were in force last.
     """
 
@@ -54,7 +58,7 @@ class NestedPlan:
         self._cache: StatementCache | None = None
         self._bound: Bound | None = None
         self._keyed: tuple[PlannedStatement, KeyedQuery] | None = None
-        self._is_repeated, self._is_dynamic = False, is_dynamic
+        self._is_repeated, self._is_dynamic, self.short_results = False, is_dynamic, 0
         self.plan()
 
     def plan(self) -> PlannedStatement:
@@ -149,8 +153,11 @@ class NestedPlan:
             activation.subtransactions -= self._is_dynamic
 
     def open(self, txn: Transaction, values: tuple[Any, ...], *, fetches_now: bool) -> OpenQuery | None:
-        """Open a query that has effects or reads settings. Return None if the statement must `run` instead."""
-        if self._read_only or self.plan().on_demand(txn, fetches_now=fetches_now) is None:
+        """Open a query on demand. Return None if the statement must `run` instead, or is faster that way."""
+        planned = self.plan()
+        is_short = self.short_results >= _SHORT_RESULTS or is_small(planned, txn)
+        runs_whole = self._read_only if planned.statement.is_timed.get() else is_short
+        if runs_whole or planned.on_demand(txn, fetches_now=fetches_now) is None:
             return None
         planned = self._before_run(txn)
         if len(values) != len(self.uses) or (run := planned.statement.on_demand.get()) is None:

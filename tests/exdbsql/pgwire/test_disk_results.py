@@ -32,9 +32,7 @@ def test_a_result_in_a_file_arrives_whole(service, client, monkeypatch, is_nativ
         cursor = con.execute("SELECT * FROM w ORDER BY s DESC")
         assert (cursor.rowcount, cursor.fetchall()) == (len(ROWS), ROWS[::-1])
         assert len(starts) > 2
-        starts.clear()
         con.execute("DECLARE c SCROLL CURSOR WITH HOLD FOR SELECT * FROM w ORDER BY id")
-        assert starts
         assert con.execute("FETCH LAST FROM c").fetchall() == ROWS[-1:]
         assert con.execute("FETCH BACKWARD ALL FROM c").fetchall() == ROWS[-2::-1]
 

@@ -297,7 +297,7 @@ def test_a_commit_that_completes_a_cursor_runs_in_the_pool_and_can_time_out(conn
     client.execute("SET statement_timeout = 100")
     with pytest.raises(errors.QueryCanceled):
         client.execute("COMMIT")
-    assert threads == [True]
+    assert set(threads) == {True}
     assert client.execute("SELECT k FROM t WHERE id = 1").fetchone() == (1,)
 
 

@@ -30,15 +30,16 @@ _REDUCERS: Final[dict[type, Any]] = {Record: lambda record: (Record, (record.val
 class RowFile(Sequence[Any]):
     """Rows that are appended block by block. Methods raise 53100 if the disk is full, and 58030 after other faults."""
 
-    def __init__(self, area: WorkArea) -> None:
+    def __init__(self, area: WorkArea, rows: Iterable[Any] = ()) -> None:
         try:
             self._file = TemporaryFile(buffering=0, dir=area.folder)  # noqa: SIM115  # closed by the finalizer
         except OSError as problem:
             raise _error(problem) from None
         finalize(self, self._file.close)
-        self._keep_reserve = area.keep_reserve
+        self._area = area
         self._offsets, self._first_rows, self._checksums = array("Q", [0]), array("Q", [0]), array("I")
         self._last_read: tuple[int, list[Any]] = -1, []
+        self.extend(rows)
 
     def __len__(self) -> int:
         return self._first_rows[-1]
@@ -65,8 +66,8 @@ class RowFile(Sequence[Any]):
         pickler.dispatch_table = _REDUCERS
         pickler.dump(rows)
         rest = data = memoryview(buffer.getvalue())
-        if self._keep_reserve is not None:
-            self._keep_reserve(len(data))
+        if self._area.keep_reserve is not None:
+            self._area.keep_reserve(len(data))
         try:
             self._file.seek(self._offsets[-1])
             while rest:
@@ -76,6 +77,11 @@ class RowFile(Sequence[Any]):
         self._offsets.append(self._offsets[-1] + len(data))
         self._first_rows.append(len(self) + len(rows))
         self._checksums.append(crc32(data))
+
+    def extend(self, rows: Iterable[Any]) -> None:
+        """Write any number of rows."""
+        for chunk, _ in self._area.chunks(rows):
+            self.append(chunk)
 
     def block(self, number: int) -> list[Any]:
         """The rows of a block, which the caller must not modify. This is a yield point."""
@@ -105,12 +111,7 @@ class RowFile(Sequence[Any]):
 
 def buffered(area: WorkArea, rows: Iterable[Any]) -> list[Any] | RowFile:
     """Read all rows now, for any number of later passes."""
-    if isinstance(rows := area.fill(rows), list):
-        return rows
-    file = RowFile(area)
-    for chunk, _ in area.chunks(rows):
-        file.append(chunk)
-    return file
+    return rows if isinstance(rows := area.fill(rows), list) else RowFile(area, rows)
 
 
 def _error(problem: OSError) -> OperationalError:

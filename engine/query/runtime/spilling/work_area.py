@@ -7,6 +7,7 @@ from pathlib import Path
 from sys import getsizeof
 from typing import Any, Final, NamedTuple
 
+from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.types.value_size import (
@@ -62,7 +63,11 @@ class WorkArea(NamedTuple):
 
 def work_area(txn: Transaction) -> WorkArea:
     """The area for each operator of a statement."""
-    database, limit = txn._database, txn.given_values.work_memory
+    return work_area_in(txn._database, txn.given_values.work_memory)
+
+
+def work_area_in(database: EngineState, limit: int | None) -> WorkArea:
+    """The area under a session's `work_mem`."""
     size = database.placement.spill_bytes
     return WorkArea(
         min(size, limit // _AREAS_PER_STATEMENT) if limit else size,
