@@ -17,6 +17,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.memory_store import MemoryStore
 from exdbsql.engine.mvcc.shortcuts import Shortcuts
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema.base.statements import split_statements
@@ -79,10 +80,10 @@ def counting():
         return counter.call(newest.__get__(store), SIZE_OF_RESULT["get"])
 
     with pytest.MonkeyPatch.context() as patch:
-        for kind in (DiskStore, TableStore):
+        for kind in (DiskStore, MemoryStore):
             _count_methods(patch, counter, kind)
-        for name in ("row_code", "cached_columns", "has_cached_rows"):  # These would bypass the counted calls.
-            patch.setattr(TableStore, name, getattr(Shortcuts, name))
+        for name in ("cached_columns", "has_cached_rows"):  # These would bypass the counted calls.
+            patch.setattr(MemoryStore, name, getattr(Shortcuts, name))
         patch.setattr(TableStore, "newest", property(counted_newest, newest.__set__))
         yield counter
 

@@ -7,11 +7,12 @@ import pytest
 
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_index import InvertedIndex
+from exdbsql.engine.mvcc.memory_store import MemoryStore
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dots
 
 ROOT = Path(__file__).resolve().parent.parent
-OWNERS = (TableStore, Index, InvertedIndex, Dots)
+OWNERS = (TableStore, MemoryStore, Index, InvertedIndex, Dots)
 NAMES = "|".join({name for owner in OWNERS for name in vars(owner) if re.match("_[a-z]", name)})
 MODULES = (
     "apply_code|entries|grouped_entries|index_reads|journal|postings|scan_cache|scan_replay|short_scan|table_scans"

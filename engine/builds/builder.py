@@ -19,7 +19,6 @@ from typing import Any, Final, cast
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.disk.store import DiskStore, place_on_disk
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema.base.decimal_context import in_own_context
@@ -131,9 +130,9 @@ class Builder:
         subject = f"rewriting table {store.name}"
 
         def make() -> Build:
-            if isinstance(source, DiskStore) and not store.is_on_disk:  # The source has just moved.
-                place_on_disk(store, source.disk)
-            return store.build_rows(source, conversion)
+            if isinstance(source, TableStore):
+                store.place_beside(source.storage)
+            return store.storage.build_rows(source, conversion)
 
         build = self._finished(make, recipe, subject)
         self._sources[store] = cast(Source, build)
@@ -151,9 +150,9 @@ class Builder:
         """
         source: Source = self._sources.get(index.store, index.store)
         recipe, subject = (index.is_primary, recipe), f"building index {index.name}"
-        self._finished(lambda: index.store.build_index(index, source, duplicate, may_fail), recipe, subject).hand_over(
-            index
-        )
+        self._finished(
+            lambda: index.store.storage.build_index(index, source, duplicate, may_fail), recipe, subject
+        ).hand_over(index)
 
     def _finished(self, make: Callable[[], Build], recipe: object, subject: str) -> Build:
         """Return the finished result of `make`, or an equivalent build. `make` runs while no table can move."""

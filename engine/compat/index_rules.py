@@ -118,7 +118,7 @@ def _different(index: ComputedIndex, old: _OldIndex) -> ComputedIndex:
         function = IndexFunction(if_different, old.function.parts)
         old.different = ComputedIndex(store, IndexDef(index.name, store.name, index.definition), lambda: function)
         with overriding(None):
-            store.rebuild_index(old.different)
+            store.storage.rebuild_index(old.different)
         store.retired.append(weakref.ref(old.different))  # commits maintain it, but no plan can choose it
         store.adopt_indexes(store.indexes)
     return old.different

@@ -23,6 +23,7 @@ from exdbsql.engine.ddl.definitions import SchemaChange, install_schema_change
 from exdbsql.engine.ddl.in_doubt_commits import holder_of_rows, reserved_again
 from exdbsql.engine.ddl.node_local_rows import UNKNOWN_TABLE
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.foreign_key_checks import Written
@@ -178,7 +179,7 @@ def _without_rows(database: Database, made: Dictionary, table: Table) -> TableSt
     """A table of the dictionary `made`: the database's own where it is the same."""
     store = database.tables_by_id.get(table.id)
     if store is None:
-        store = TableStore(table, 0)
+        store = new_table(table, 0)
     elif store.definition == table and database.dictionary.indexes_of(store.name) == made.indexes_of(table.name):
         return store
     return rebuilt(store, table, made, {}, 0)

@@ -39,7 +39,6 @@ from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.rehearsal import FEW_ROWS, finish_conversion
 from exdbsql.engine.ddl.widening import only_widens
 from exdbsql.engine.mvcc.derived_rows import Rows, derived, omitting
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.memory import refuse_growth
 from exdbsql.engine.mvcc.storage import Writes
@@ -365,9 +364,9 @@ def _is_large(action: Action, transaction: "Transaction", table: AlteredTable) -
     Raises:
         OperationalError: 53200, they do not fit, and the database lacks the large commits of feature level 3.
     """
-    if not isinstance(origin := table.origin, DiskStore) or isinstance(table.rows(), dict):
+    if not (origin := table.origin).is_on_disk or isinstance(table.rows(), dict):
         return False
-    database, size = transaction._database, max(bytes_in_memory(origin), origin.stored_bytes())
+    database, size = transaction._database, max(bytes_in_memory(origin), origin.storage.stored_bytes())
     if not action.has_layouts and (limit := database.memory_limit) is not None and database.memory_used + size > limit:
         raise refuse_growth(limit, database.memory_used, size)
     return action.has_layouts and size > database.placement.spill_bytes

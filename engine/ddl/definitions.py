@@ -303,7 +303,7 @@ def _take_over(database: SchemaOwner, store: TableStore) -> None:
     if store.inheritance is not None:
         store.inheritance.complete(store.rebuilt_at)
         store.inheritance = None
-    if store.is_converting:
+    if store.storage.is_converting:
         database.converting[store] = None
     database.unpruned[store] = None
 

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from exdbsql.engine.ddl.schema_change import prepare_schema_change
+from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
@@ -62,7 +63,7 @@ def _despite_conflict(database: EngineState, resolved: ResolvedDdl, written: Wri
 
 def holder_of_rows(table: Table, committed: TableStore | None) -> TableStore:
     """An empty table without indexes, which shares the reservations of its committed version."""
-    store = TableStore(table, 0)
+    store = new_table(table, 0)
     if committed is not None:
         store.reserved = committed.reserved
     return store

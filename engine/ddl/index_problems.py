@@ -59,7 +59,7 @@ def reindex(
             index.warnings.clear()
             if not index.is_usable:
                 index.failure = None
-                store.rebuild_index(index)
+                store.storage.rebuild_index(index)
                 index.is_usable = index.failure is None
                 _outdate_plans(database)
 

@@ -20,7 +20,6 @@ from exdbsql.engine.ddl.layouts import layout_after, mapping_between
 from exdbsql.engine.ddl.unrecorded_ddl import assumed_mapping, assumed_table
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.disk.dots import move_dots
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dots, node_of, origin_of, resolution_origin
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
@@ -160,8 +159,7 @@ def carry_dots(old: TableStore, store: TableStore) -> None:
     if old.distributed is None or (old.distributed is store.distributed and new_key is None):
         return
     dots = store.distributed = Dots()
-    if isinstance(store, DiskStore):
-        move_dots(dots, store.disk)
+    move_dots(dots, store.storage.disk)
     for batch in old.distributed.batches_unknown_to({}):
         dots.record([(new_key(key), dot) for key, dot in batch] if new_key else batch)
     dots.knowledge, dots.floor = old.distributed.knowledge, dict(old.distributed.floor)

@@ -19,6 +19,7 @@ from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.proven_keys import proven_keys
 from exdbsql.engine.ddl.referenced_partitions import check_unreferenced, shrunk_references
 from exdbsql.engine.disk.binding import require_rocksdb
+from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn import constraints
@@ -113,7 +114,7 @@ def _with_tables(
             facts = is_shared, rows_differ, catalog.base, has_layouts, proven, narrowed.get(new.id), new.id in detached
             actions.append(Action(statement, before, old, made, new, *facts))
         elif new is not None:
-            own[new.id] = rebuilt(TableStore(new, 0, sized=transaction.counts_memory), new, made, {}, 0)
+            own[new.id] = rebuilt(new_table(new, 0, sized=transaction.counts_memory), new, made, {}, 0)
         elif old is not None:
             own.pop(old.id, None)
             altered.pop(old.id, None)

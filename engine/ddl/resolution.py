@@ -9,7 +9,6 @@ from operator import itemgetter
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes
 from exdbsql.engine.ddl.new_columns import rows_without_values
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.altered_table import AlteredTable, CaughtUp
@@ -71,7 +70,7 @@ def _catch_up(altered: AlteredTable, version: int, written: Collection[Key]) -> 
     if altered.caught_up is None:
         altered.caught_up = _at_snapshot(altered, altered.mapping.recomputed)
     state = altered.caught_up
-    if isinstance(origin, DiskStore) and origin.has_bulk_change_after(state.version):  # too many keys to list
+    if origin.storage.has_bulk_change_after(state.version):  # too many keys to list
         raise (rows_without_values if altered.is_emptied else constraints.changed_source_conflict)(origin.name)
     positions = _computed_positions(altered, state.unchanged)
     computed: dict[Key, Row] = {}

@@ -9,11 +9,11 @@ from exdbsql.engine.ddl.inherited_indexes import Inherited, inherited_indexes
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.derived_rows import without_keys
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.inverted_index import with_companions
+from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.rebuilds import (
@@ -60,7 +60,7 @@ class StoreOwner(Protocol):
 
 def new_store(database: StoreOwner, table: Table) -> TableStore:
     """An empty table for the next version, with the indexes of its constraints."""
-    return TableStore(table, database.head[0] + 1, sized=database.memory_limit is not None)
+    return new_table(table, database.head[0] + 1, sized=database.memory_limit is not None)
 
 
 def altered_store(
@@ -92,7 +92,7 @@ def altered_store(
     if change.is_kept:
         renamed = _renamed_indexes(old, table, made, inherited or {})
         return old, indexes_for(old, table, made, renamed, may_fail=may_fail, builder=builder)
-    store = _successor(database, old, table)
+    store = new_table(table, database.head[0] + 1, old.storage.disk, sized=database.memory_limit is not None)
     without: Collection[Key] = frozenset() if change.has_new_keys else written if is_spilled else frozenset(written)
     if mapping is None or without:  # The table is complete only with the commit's rows, which get the next version.
         store.changed_at += 1
@@ -111,14 +111,6 @@ def altered_store(
     if mapping is None and table == old.definition and not change.has_new_keys:
         store.follow(old)
     return store, store.indexes
-
-
-def _successor(database: StoreOwner, old: TableStore, table: Table) -> TableStore:
-    """An empty table for the next version, in the place of `old`."""
-    version, sized = database.head[0] + 1, database.memory_limit is not None
-    if isinstance(old, DiskStore):
-        return DiskStore(table, version, old.disk, sized=sized)
-    return TableStore(table, version, sized=sized)
 
 
 def _renamed_indexes(old: TableStore, table: Table, made: Dictionary, inherited: Inherited) -> dict[str, Index]:
@@ -169,7 +161,7 @@ def _fill(
     without_old, without_new = (without, ()) if key_relabelling(before, table) is None else ((), without)
 
     def convert(rows: dict[Key, Row]) -> dict[Key, Row]:
-        converted = mapping.convert(rows, before, table, store.disk if isinstance(store, DiskStore) else None)
+        converted = mapping.convert(rows, before, table, store.storage.disk)
         return without_keys(dict(converted) if keeps_keys else rekeyed(old, store, converted, None), without_new)
 
     conversion = Conversion(convert, keeps_keys, partial(duplicate_key, store), without_old, mapping.computed)

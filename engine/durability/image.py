@@ -27,7 +27,7 @@ from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.table_reader import pinned_chunks, row_chunks, rows_per_chunk
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.disk.dots import DiskDots, open_dots
-from exdbsql.engine.mvcc.disk.store import DiskStore, open_saved
+from exdbsql.engine.mvcc.disk.store import disk_store, open_saved
 from exdbsql.engine.mvcc.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.transaction import Transaction
@@ -92,7 +92,7 @@ def image(
             if isinstance(one.distributed, DiskDots)
         ]
         references += [
-            pack(["saved", one.definition.id, one.saved_state()]) for one in stores if isinstance(one, DiskStore)
+            pack(["saved", one.definition.id, disk_store(one).saved_state()]) for one in stores if one.is_on_disk
         ]
         stores = [store for store in stores if not store.is_on_disk]
     chunks = _chunks(transaction, [head, *references], stores, numbered, sequences, by_column)

@@ -50,7 +50,7 @@ class ReplayCost:
                 continue
             store = database.tables[new.name]
             is_kept = old is not None and before.tables[old.name] is store
-            if store.is_on_disk or not (is_kept or store.is_converting):  # a check of rows on disk is slow too
+            if store.is_on_disk or not (is_kept or store.storage.is_converting):  # a check of rows on disk is slow too
                 cost_s += store.count() * ROW_S
             for index in store.indexes.values():
                 if index.disposal not in self._row_s:

@@ -1,7 +1,7 @@
 """Generates the function that applies committed rows to one table and its indexes.
 
-Local commits, followers and log replay all use it. It takes steps 1 to 3 of :mod:`exdbsql.engine.mvcc.table`, and skips
-each index whose columns keep their values.
+Local commits, followers and log replay all use it. It takes steps 1 to 3 of :mod:`exdbsql.engine.mvcc.memory_store`, and
+skips each index whose columns keep their values.
 """
 
 from collections.abc import Callable, Mapping
@@ -45,9 +45,9 @@ _KEEP_PREIMAGE: Final = f"""\
             chains[key] = (version, old, None, 1)"""
 
 
-def _compile_changes_indexes(store: "TableStore") -> Callable[..., bool]:
+def _compile_changes_indexes(table: "TableStore") -> Callable[..., bool]:
     """Generate a test of whether a batch of updates may change a secondary index."""
-    indexes = store.secondary_indexes()
+    indexes = table.secondary_indexes()
     if not indexes or any(index.is_computed or index.is_inverted for index in indexes):
         return lambda former, rows: True
     positions = sorted({at for index in indexes for at in index.positions})
@@ -86,45 +86,45 @@ def _index_lines(index: Index, name: str) -> tuple[list[str], list[str], list[st
     return add, remove, [f"if {changed}:", *indented(move)]
 
 
-def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Row | None]) -> int:
+def compile_and_apply(table: "TableStore", version: int, writes: Mapping[Key, Row | None]) -> int:
     """Generate the function for the table's current indexes, and call it. The caller holds the commit lock."""
     scope: dict[str, Any] = {"note_changes": note_changes, "wants_thinning": wants_thinning}
-    scope["changes_indexes"] = _compile_changes_indexes(store)
+    scope["changes_indexes"] = _compile_changes_indexes(table)
     body: list[str] = []
-    inserts, deletions, updates = cases = [[f"store.counts.{kind} += 1"] for kind in ("inserted", "deleted", "updated")]
-    for number, index in enumerate([*store.indexes.values(), *filter(None, [store.primary])]):
+    inserts, deletions, updates = cases = [[f"table.counts.{kind} += 1"] for kind in ("inserted", "deleted", "updated")]
+    for number, index in enumerate([*table.indexes.values(), *filter(None, [table.primary])]):
         scope[f"index{number}"] = index
         for lines, more in zip(cases, _index_lines(index, f"index{number}"), strict=True):
             lines.extend(more)
-    if store.retired:
+    if table.retired:
         body += [
             "store._has_gone = True",
-            "for index in store.retired_indexes():",
+            "for index in table.retired_indexes():",
             "    index.replace(key, old, row, version)",
         ]
-    if store.size_of is not None:
-        body.append("growth += (0 if row is None else store.size_of(row)) - (0 if old is None else store.size_of(old))")
+    if table.size_of is not None:
+        body.append("growth += (0 if row is None else table.size_of(row)) - (0 if old is None else table.size_of(old))")
     keep = [untrack_source("row", scope), "rows[key] = row"]
-    scope["sharing"] = store.sharing
+    scope["sharing"] = table.sharing
     # The indexes get the original row, because they may know its computed values by its identity.
     share = [f"if not version % {SAMPLE_EVERY}:", "    store.note_growth()", "    sharing.examine(row)"]
     share += ["if (one := sharing.one) is not None:", "    row = one(row)"]
-    changed = " or ".join(f"old[{at}] is not row[{at}]" for at in shared_positions(store.definition))
+    changed = " or ".join(f"old[{at}] is not row[{at}]" for at in shared_positions(table.definition))
     inserts += share
     updates += [f"if {changed}:", *indented(share)] if changed else []
     body += ["if row is None:", *indented([*deletions, "del rows[key]"])]
     body += ["elif old is None:", *indented(inserts + keep), "else:", *indented(updates + keep)]
     # An exchange installs rows under a future version, while other commits continue.
-    newest = "version" if store.distributed is None else "max(version, store.changed_at)"
-    head = ["def apply(store, version, writes):", f"    store.changed_at = {newest}"]
-    if store.distributed is None:
+    newest = "version" if table.distributed is None else "max(version, table.changed_at)"
+    head = ["def apply(table, version, writes):", "    store = table.storage", f"    table.changed_at = {newest}"]
+    if table.distributed is None:
         scope["note_commit"] = note_commit
         head.insert(
-            1, f"    if store._chains and len(store._chains) > {MANY_VERSIONS}: note_commit(store, version, writes)"
+            2, f"    if store._chains and len(store._chains) > {MANY_VERSIONS}: note_commit(store, version, writes)"
         )
-    if store._journals:
-        head.append("    store._journals.note(writes)")
-    tail = ["    return growth"] if store.size_of is None else ["    store.size += growth", "    return growth"]
+    if table._journals:
+        head.append("    table._journals.note(writes)")
+    tail = ["    return growth"] if table.size_of is None else ["    table.size += growth", "    return growth"]
     apply: Callable[..., int] = define_cached("apply", [*head, _KEEP_PREIMAGE, *indented(body, 2), *tail], scope)
-    store.apply = apply
-    return apply(store, version, writes)
+    table.apply = apply
+    return apply(table, version, writes)

@@ -5,6 +5,7 @@ the store counts as changed after every snapshot. Its readers then check the ent
 """
 
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from itertools import chain
 from operator import itemgetter
 from typing import Any, cast
@@ -12,6 +13,7 @@ from typing import Any, cast
 from exdbsql.engine.mvcc.builds.build import Build, FixedRows, Source
 from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.index import Gone, Index, LazyGone
+from exdbsql.engine.mvcc.memory_store import MemoryStore
 from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.storage import AFTER_ALL
 from exdbsql.engine.mvcc.table import TableStore
@@ -21,25 +23,14 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.model.table import Table
 
 
-class BorrowedStore(TableStore):
-    """A read-only store. `snapshot` must stay registered while it is used."""
+class BorrowedTable(TableStore):
+    """A read-only table. `snapshot` must stay registered while it is used."""
 
-    __slots__ = ("_convert", "_lender", "_lent", "_lent_at")
+    __slots__ = ("_lender", "_lent_at")
 
-    def __init__(self, definition: Table, lender: TableStore, snapshot: int, projection: Projection) -> None:
-        super().__init__(definition, 0, sized=lender.size_of is not None)
-        self._lender, self._lent_at, self._lent = lender, snapshot, {self._disposal}
-        self._convert = projection.convert
-        rows = cast(dict[Key, Row], _BorrowedRows(lender, snapshot, projection.convert))
-        self._adopt_rows(rows, converted_size(lender, self, projection), self._disposal)
-        if self.primary is not None and lender.primary is not None:
-            self.borrow_entries(self.primary, lender.primary)
-
-    def borrow_entries(self, index: Index, former: Index) -> None:
-        """Let an index read the entries of one that has the same value for each of the lender's rows."""
-        index.share_entries(former)
-        index._gone = _BorrowedGone(former._former_values)
-        self._lent.add(index.disposal)
+    def __init__(self, definition: Table, lender: TableStore, snapshot: int) -> None:
+        self._lender, self._lent_at = lender, snapshot
+        super().__init__(definition, 0, MemoryStore, sized=lender.size_of is not None)
 
     @property
     def changed_at(self) -> int:
@@ -53,6 +44,26 @@ class BorrowedStore(TableStore):
     def is_committed(self) -> bool:
         return False
 
+
+class BorrowedStore(MemoryStore):
+    """The store of a `BorrowedTable`. `lent` has the lender's index for some of the table's."""
+
+    __slots__ = ("_convert", "_lender", "_lent")
+
+    def __init__(
+        self, table: TableStore, lender: MemoryStore, snapshot: int, projection: Projection, lent: Mapping[Index, Index]
+    ) -> None:
+        super().__init__(table)
+        self._lender, self._convert, self._changes_from = lender.table, projection.convert, 0
+        rows = cast(dict[Key, Row], _BorrowedRows(lender.table, snapshot, projection.convert))
+        self._adopt_rows(rows, converted_size(lender.table, table, projection), self._disposal)
+        if table.primary is not None and lender.table.primary is not None:
+            lent = {**lent, table.primary: lender.table.primary}
+        for index, former in lent.items():
+            index.share_entries(former)
+            index._gone = _BorrowedGone(partial(lender._former_values, former))
+        self._lent = {index.disposal for index in lent}
+
     def sample(self, size: int) -> list[Row]:
         return list(map(self._convert, self._lender.sample(size)))
 
@@ -63,7 +74,9 @@ class BorrowedStore(TableStore):
         return super().build_index(index, FixedRows(dict(self._rows.items())), duplicate, may_fail)
 
     def footprint(self) -> Footprint:
-        return {index.disposal: index.size() for index in self.indexes.values() if index.disposal not in self._lent}
+        return {
+            index.disposal: index.size() for index in self.table.indexes.values() if index.disposal not in self._lent
+        }
 
 
 class _BorrowedGone(LazyGone):

@@ -23,13 +23,13 @@ from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
 from exdbsql.engine.mvcc.versions import Key, Row
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 _PROBES: Final = 12
 _LISTED_ROWS: Final = 4096
 
 
-def estimate_value(store: "TableStore", index: Index, value: Any, overlay: Overlay | None = None) -> int:
+def estimate_value(store: "MemoryStore", index: Index, value: Any, overlay: Overlay | None = None) -> int:
     """See `Storage.estimate_value`."""
     if index.is_primary:
         return 1
@@ -53,9 +53,11 @@ def own_in_range(overlay: Overlay, index: Index, start: Bound, stop: Bound) -> i
     return _in_range(overlay._entries(index, True), start, stop, True)
 
 
-def estimate_range(store: "TableStore", index: Index, start: Bound, stop: Bound, overlay: Overlay | None = None) -> int:
+def estimate_range(
+    store: "MemoryStore", index: Index, start: Bound, stop: Bound, overlay: Overlay | None = None
+) -> int:
     """See `Storage.estimate_range`."""
-    count = _in_range(index._entries, start, stop, index._has_duplicates())
+    count = _in_range(index._entries, start, stop, index._has_duplicates(len(store._rows)))
     return count if overlay is None else count + own_in_range(overlay, index, start, stop)
 
 
@@ -131,7 +133,7 @@ def _fractions(size: int) -> list[float]:
     return [(part + draw()) / size for part in range(size)]
 
 
-def distinct(store: "TableStore", index: Index, columns: int) -> int | None:
+def distinct(store: "MemoryStore", index: Index, columns: int) -> int | None:
     """See `Storage.distinct`."""
     entries = index._entries
     if columns == index.width:
@@ -161,18 +163,18 @@ def _distinct_prefixes(ordered: SortedBlocks, width: int) -> float:
     )
 
 
-def sample(store: "TableStore", size: int) -> list[Row]:
+def sample(store: "MemoryStore", size: int) -> list[Row]:
     """See `Storage.sample`. A large table whose row ids have wide gaps is sampled at both ends."""
     rows = store._rows
     stored: Any = rows.earlier_keys() if isinstance(rows, ConvertingRows) else rows
     if len(rows) > _LISTED_ROWS:
-        keys = _row_ids(stored, size) if store.primary is None else _primary_keys(store.primary, size)
-        found = [row for row in map(store.newest, keys) if row is not None]
+        keys = _row_ids(stored, size) if store.table.primary is None else _primary_keys(store.table.primary, size)
+        found = [row for row in map(store._rows.get, keys) if row is not None]
         if 4 * len(found) >= size:
             return found
     listed = first_of(rows, _LISTED_ROWS) + last_of(stored, min(_LISTED_ROWS, max(0, len(rows) - _LISTED_ROWS)))
     keys = list(map(listed.__getitem__, positions(len(listed), size)))
-    return [row for row in map(store.newest, keys) if row is not None]
+    return [row for row in map(store._rows.get, keys) if row is not None]
 
 
 def _row_ids(keys: Reversible[Key], size: int) -> list[Key]:

@@ -16,7 +16,7 @@ from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.schema.base.decimal_context import new_context
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 MOST_DIGITS: Final = 18
 """Of a column that is made integers: these take one or two digits of Python's."""
@@ -29,7 +29,7 @@ _CONTEXT: Final = new_context(prec=4 * MOST_DIGITS)
 
 
 def integers(
-    store: "TableStore", position: int, values: list[Decimal], scale: int, room: int | None = None
+    store: "MemoryStore", position: int, values: list[Decimal], scale: int, room: int | None = None
 ) -> list[int] | None:
     """The values of a column as integers; None if there are none (yet).
 

@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.memory_store import MemoryStore
 from exdbsql.engine.mvcc.scan_cache import forget
 from exdbsql.engine.mvcc.table import TableStore
 
@@ -21,13 +22,14 @@ FREE_AT_ONCE: Final = 100_000
 class Garbage:
     """What the installation of an exchange leaves behind in one table."""
 
-    def __init__(self, store: TableStore) -> None:
-        self._store = store
+    def __init__(self, table: TableStore) -> None:
+        assert isinstance(table.storage, MemoryStore)
+        self._store = table.storage
         self._chains: object = None
         self._parts: deque[Sized] = deque()
 
     def _old_versions(self) -> list[dict[Any, Any]]:
-        return [self._store._chains, *(index._former_values() for index in self._store.indexes.values())]
+        return [self._store._chains, *(index._former_values() for index in self._store.table.indexes.values())]
 
     @contextmanager
     def collecting(self) -> Iterator[None]:
@@ -42,13 +44,19 @@ class Garbage:
     def seal(self, writes: Sized, dots: Sized) -> None:
         """End the collection. The large containers are freed first, one per call, and their contents afterwards."""
         if writes:  # the scan cache has recorded them out of version order
-            forget(self._store, self._store.changed_at)
+            forget(self._store, self._store.table.changed_at)
         self._chains = self._store._chains
         self._parts.extendleft([writes, dots, *self._old_versions()])
 
     def free_some(self) -> bool:
         """Drop some references if the table has been pruned. Return whether any are left."""
-        if self._store._chains is not self._chains or not self._chains or self._store.dropped:
+        store = self._store
+        if (
+            store._chains is not self._chains
+            or not self._chains
+            or store.table.dropped
+            or store.table.storage is not store
+        ):
             self._chains, freed = None, 0
             while self._parts and freed < FREE_AT_ONCE:
                 freed += len(self._parts.popleft())

@@ -13,14 +13,14 @@ from exdbsql.engine.mvcc.versions import Chain, Key, Row, links, longer, row_bef
 from exdbsql.schema.errors import DataError
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 
-def serves(store: "TableStore", snapshot: int, commit_lock: AbstractContextManager[Any]) -> bool:
+def serves(store: "MemoryStore", snapshot: int, commit_lock: AbstractContextManager[Any]) -> bool:
     """See `Storage.serves`."""
     while store._predecessor is not None:
         with commit_lock:
-            old, version, indexes = store._predecessor, store.rebuilt_at, store.secondary_indexes()
+            old, version, indexes = store._predecessor, store.table.rebuilt_at, store.table.secondary_indexes()
         if version <= snapshot or old is None:
             break
         chains = chains_after_deletion(old, version)
@@ -29,26 +29,23 @@ def serves(store: "TableStore", snapshot: int, commit_lock: AbstractContextManag
         except DataError:  # The index is newer than the rows.
             return False
         with commit_lock:
-            if store._journals or store.dropped:  # A running index build has read the history already.
+            if store.table._journals or store.table.dropped:  # A running index build has read the history already.
                 return False
-            if store._predecessor is old and indexes == store.secondary_indexes():
+            if store._predecessor is old and indexes == store.table.secondary_indexes():
                 for index, values in zip(indexes, gone, strict=True):
                     index._gone = merged(index, values, index._former_values())
                 for key, chain in store._chains.items():
                     for changed_at, preimage in reversed(links(chain)):
                         chains[key] = longer(chains.get(key), changed_at, preimage)
-                store._chains, store._predecessor, store.rebuilt_at = chains, old._predecessor, old.rebuilt_at
-    return store.rebuilt_at <= snapshot
+                store._chains, store._predecessor, store.table.rebuilt_at = (
+                    chains,
+                    old._predecessor,
+                    old.table.rebuilt_at,
+                )
+    return store.table.rebuilt_at <= snapshot
 
 
-def forget_predecessors(store: "TableStore", floor: int) -> None:
-    """Release the predecessors that no snapshot from `floor` on can read."""
-    while store._predecessor is not None and store.rebuilt_at > floor:
-        store = store._predecessor
-    store._predecessor = None
-
-
-def chains_after_deletion(store: "TableStore", version: int) -> dict[Key, Chain]:
+def chains_after_deletion(store: "MemoryStore", version: int) -> dict[Key, Chain]:
     """Return the chains that a replaced store would have if `version` had deleted its rows."""
     rows = dict(store._rows.items())
     chains = dict.fromkeys(rows, longer(None, version, rows))

@@ -17,13 +17,11 @@ from operator import is_not, itemgetter, ne
 from sys import maxsize
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
-from exdbsql.engine.mvcc.atomic import first_of
 from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.entries import ColumnEntries, keys_of_bucket, keys_of_buckets
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.keys import KeyOrder, KeyPart, has_null, value_reader
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES
-from exdbsql.engine.mvcc.recent_commits import MANY_VERSIONS, keys_since
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.errors import InternalError
@@ -228,15 +226,6 @@ class Index:
         """Keys of the newest rows with this value."""
         return keys_of_bucket(self._buckets.get(value))
 
-    def _gone_keys(self, value: Any, snapshot: int, most: int = maxsize) -> list[Key]:
-        """The first of the keys that lost this value and whose former rows the snapshot may see."""
-        keys = self._former_values().get(value)
-        if not keys:
-            return []
-        if len(keys) > MANY_VERSIONS and (recent := keys_since(self.store, snapshot)) is not None:
-            return first_of(filter(keys.__contains__, recent), most)
-        return first_of(keys, most)
-
     def _former_values(self) -> dict[Any, Any]:
         """Return a dict whose keys include every removed value that an open snapshot may see."""
         gone = self._gone
@@ -250,14 +239,14 @@ class Index:
         """Whether the value has a place in the order; the NULLs of an index of one column are kept apart."""
         return value is not None and value is not OUTSIDE
 
-    def _key_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Key], Bound]:
+    def _key_batch(self, near: Bound, far: Bound, reverse: bool, size: int, row_count: int) -> tuple[list[Key], Bound]:
         """Return the keys of `size` entries, and the bound at which to continue, or None at the end of the range.
 
         The result is meaningless after a concurrent commit.
         """
         buckets, last = self._entries.bucket_batch(near, far, reverse, size)
         rest = (last, not reverse) if len(buckets) == size else None
-        return keys_of_buckets(buckets) if self._has_duplicates() else buckets, rest
+        return keys_of_buckets(buckets) if self._has_duplicates(row_count) else buckets, rest
 
     def _buckets_between(self, start: Bound, stop: Bound) -> list[Any]:
         """Return all buckets of a range, in any order. The result is meaningless after a concurrent commit."""
@@ -270,23 +259,23 @@ class Index:
         if isinstance(self._entries, ColumnEntries):
             self._entries.queues.setdefault(value, 0)
 
-    def _has_duplicates(self) -> bool:
+    def _has_duplicates(self, row_count: int) -> bool:
         """Whether a bucket may have several keys."""
-        return not self.is_primary and len(self._buckets) < len(self.store._rows)
+        return not self.is_primary and len(self._buckets) < row_count
 
     def size(self) -> int:
         """Estimate the bytes of the entries."""
-        return len(self.store._rows) * KEY_ENTRY_BYTES
+        return self.store.count() * KEY_ENTRY_BYTES
 
-    def check(self) -> None:
+    def check(self, rows: Mapping[Key, Row]) -> None:
         """Raise InternalError if the entries disagree with the rows."""
         expected: dict[Any, set[Key]] = {}
-        for value, key in self.pairs(self.store._rows, self.store._rows.values()):
+        for value, key in self.pairs(rows, rows.values()):
             expected.setdefault(value, set()).add(key)
         if not self.is_primary and {value: set(self._keys(value)) for value in self._buckets} != expected:
             raise InternalError(f"index {self.name} of table {self.store.name} differs from the rows")
         found = list(self._sorted_part)
-        values = set(self.store._rows if self.is_primary else filter(self.is_ordered, expected))
+        values = set(rows if self.is_primary else filter(self.is_ordered, expected))
         if set(found) != values or not all(a < b for a, b in pairwise(found)):
             raise InternalError(f"the order of index {self.name} of table {self.store.name} is broken")
 
@@ -349,9 +338,8 @@ class Index:
         """Remove existing rows whose values are recorded as gone already."""
         self._entries.remove_many(self.pairs(rows, rows.values()))
 
-    def rebuild(self) -> None:
+    def rebuild(self, rows: Mapping[Key, Row]) -> None:
         """Rebuild the index from the rows."""
-        rows = self.store._rows
         entries = self.new_entries(is_ordered=True)
         entries.add_many(self.pairs(rows, rows.values()))
         self.adopt(entries)
@@ -379,18 +367,10 @@ class PrimaryIndex(Index):
         """The key itself, which may have no row now."""
         return [value]
 
-    def _gone_keys(self, value: Any, snapshot: int, most: int = maxsize) -> list[Key]:
-        """Return no keys, because `_keys` covers all versions."""
-        return []
-
-    def _former_values(self) -> dict[Any, Any]:
-        """Return the version chains, whose keys include the deleted ones. `_gone` is set if the entries are shared."""
-        return super()._former_values() if self._gone else self.store._chains
-
-    def _key_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Key], Bound]:
+    def _key_batch(self, near: Bound, far: Bound, reverse: bool, size: int, row_count: int) -> tuple[list[Key], Bound]:
         """Like `Index._key_batch`. The entries of a single column are the keys."""
         if self.width > 1:
-            return super()._key_batch(near, far, reverse, size)
+            return super()._key_batch(near, far, reverse, size, row_count)
         keys = self._sorted_part.batch(near, far, reverse, size)
         return keys, (keys[-1], not reverse) if len(keys) == size else None
 
@@ -409,10 +389,10 @@ class PrimaryIndex(Index):
         """Remove existing rows."""
         self.remove_many(rows, rows.values(), 0)
 
-    def rebuild(self) -> None:
+    def rebuild(self, rows: Mapping[Key, Row]) -> None:
         """Rebuild the ordered part from the rows."""
         entries = self.new_entries(is_ordered=True)
-        self._add_keys(entries, self.store._rows)
+        self._add_keys(entries, rows)
         self.adopt(entries)
 
     def _add_keys(self, entries: ColumnEntries | GroupedEntries, keys: Collection[Key]) -> None:

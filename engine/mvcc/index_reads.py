@@ -3,7 +3,7 @@
 A scan reads batches of index entries, and searches again from the last entry for each batch. A batch merges three
 sources: the committed entries, those that commits after the snapshot have removed, and those of the transaction's own
 rows. It thus contains every entry that has a visible row, whatever commits follow. Rows are then fetched and
-validated as in :mod:`exdbsql.engine.mvcc.table`.
+validated as in :mod:`exdbsql.engine.mvcc.memory_store`.
 
 What a snapshot sees never changes. A reader that has passed many invisible entries therefore remembers the outcome.
 """
@@ -11,24 +11,24 @@ What a snapshot sees never changes. A reader that has passed many invisible entr
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import chain, filterfalse, islice
+from sys import maxsize
 from typing import TYPE_CHECKING, Any, Final
 from weakref import ref
 
 from exdbsql.engine.mvcc.atomic import first_of, last_of
 from exdbsql.engine.mvcc.batches import FIRST_BATCH, GROWTH, LARGEST_BATCH, rows_of_keys
-from exdbsql.engine.mvcc.disk.entry_keys import Resumption
 from exdbsql.engine.mvcc.entries import LONG_QUEUE, keys_of_bucket
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.recent_commits import MANY_VERSIONS, keys_since
 from exdbsql.engine.mvcc.scan_state import scan_state
-from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
+from exdbsql.engine.mvcc.sorted_set import Bound, Resumption, SortedBlocks
 from exdbsql.engine.mvcc.storage import NEWEST, View, Writes
 from exdbsql.engine.mvcc.versions import Key
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 _BULK_BATCH: Final = 32
 _LARGE_BUCKET: Final = 256
@@ -52,11 +52,11 @@ class RemovedEntries:
         self._count = 0
         self._entries = SortedBlocks()
 
-    def current(self, index: Index, snapshot: int) -> SortedBlocks:
+    def current(self, store: "MemoryStore", index: Index, snapshot: int) -> SortedBlocks:
         """Add the values that are new since the last call. While a snapshot is open, the source dict only grows."""
-        if self._source is None and self._follow_recent_commits(index, snapshot):
+        if self._source is None and self._follow_recent_commits(store, index, snapshot):
             return self._entries
-        source = index._former_values()
+        source = store._former_values(index)
         is_known = source is self._source and snapshot == self._snapshot
         self._source = None  # an interrupted update starts over
         count = len(source)
@@ -71,10 +71,9 @@ class RemovedEntries:
         self._count, self._snapshot, self._source = count, snapshot, source
         return self._entries
 
-    def _follow_recent_commits(self, index: Index, snapshot: int) -> bool:
+    def _follow_recent_commits(self, store: "MemoryStore", index: Index, snapshot: int) -> bool:
         """Take the entries from the rows that have changed since a recent snapshot. Return whether these are known."""
-        store = index.store
-        version = store.changed_at, store._recent
+        version = store.table.changed_at, store._recent
         if (version, snapshot) == (self._version, self._snapshot):
             return True
         self._version = None
@@ -95,10 +94,10 @@ def _remembered(view: View, index: Index) -> dict[object, Any]:
     return known
 
 
-def lookup(store: "TableStore", index: Index, values: Collection[Any], snapshot: int = NEWEST) -> list[Key]:
+def lookup(store: "MemoryStore", index: Index, values: Collection[Any], snapshot: int = NEWEST) -> list[Key]:
     """See `Storage.lookup`."""
     if index.is_primary:
-        keys = list(filter(store.newest, values))
+        keys = list(filter(store._rows.get, values))
     else:
         keys = []
         for value in values:
@@ -106,52 +105,53 @@ def lookup(store: "TableStore", index: Index, values: Collection[Any], snapshot:
                 keys += bucket
             elif bucket is not None:
                 keys.append(bucket)
-    if store.changed_at <= snapshot:
+    if store.table.changed_at <= snapshot:
         return keys
-    return [key for value in values for key, _ in committed(index, value, _NOTHING, snapshot, True)]
+    return [key for value in values for key, _ in committed(store, index, value, _NOTHING, snapshot, True)]
 
 
-def seek(store: "TableStore", view: View, index: Index, value: Any, with_keys: bool) -> Iterable[Any]:
+def seek(store: "MemoryStore", view: View, index: Index, value: Any, with_keys: bool) -> Iterable[Any]:
     """See `Storage.seek`."""
     bucket: Any = index._buckets.get(value)
     is_shared = type(bucket) is dict
     if not with_keys and (
-        (is_shared and len(bucket) > _LARGE_BUCKET) or (store.changed_at > view.snapshot and _lost_many(index, value))
+        (is_shared and len(bucket) > _LARGE_BUCKET)
+        or (store.table.changed_at > view.snapshot and _lost_many(index, value))
     ):
-        return chain.from_iterable(_seek_lazily(view, index, value, bucket))
-    if store in view.by_table:
-        overlay = view.by_table[store]
-        found = committed(index, value, overlay.writes, view.snapshot, with_keys)
+        return chain.from_iterable(_seek_lazily(store, view, index, value, bucket))
+    if store.table in view.by_table:
+        overlay = view.by_table[store.table]
+        found = committed(store, index, value, overlay.writes, view.snapshot, with_keys)
         for key in overlay.own_keys(index, value):
             found.append((key, overlay.writes[key]) if with_keys else overlay.writes[key])
         return found
-    if not with_keys and index is not store.primary:
-        rows = [*map(store.newest, [*bucket])] if is_shared else [] if bucket is None else [store._rows.get(bucket)]
-        if store.changed_at <= view.snapshot:
+    if not with_keys and index is not store.table.primary:
+        rows = [*map(store._rows.get, [*bucket])] if is_shared else [] if bucket is None else [store._rows.get(bucket)]
+        if store.table.changed_at <= view.snapshot:
             return rows
-    return committed(index, value, _NOTHING, view.snapshot, with_keys)
+    return committed(store, index, value, _NOTHING, view.snapshot, with_keys)
 
 
 def _lost_many(index: Index, value: Any) -> bool:
     return not index.is_primary and len(index._former_values().get(value, ())) > MANY_VERSIONS
 
 
-def _seek_lazily(view: View, index: Index, value: Any, bucket: Any) -> Iterator[Iterable[Any]]:
+def _seek_lazily(store: "MemoryStore", view: View, index: Index, value: Any, bucket: Any) -> Iterator[Iterable[Any]]:
     """Yield a few rows before the rest, because LIMIT and EXISTS may need no more."""
-    store, snapshot, has_writes = index.store, view.snapshot, index.store in view.by_table
-    first = first_committed(view, index, value, bucket, FIRST_BATCH)
+    snapshot, has_writes = view.snapshot, index.store in view.by_table
+    first = first_committed(store, view, index, value, bucket, FIRST_BATCH)
     yield first.values()
     if first and not has_writes:
         keys = index._keys(value)
-        if store.changed_at <= snapshot:
+        if store.table.changed_at <= snapshot:
             del keys[: len(first)]
             untrack(keys)
             yield rows_of_keys(store, keys, snapshot)
             return
     size = FIRST_BATCH
-    while (has_writes or store.changed_at > snapshot) and size <= len(first) < LARGEST_BATCH:
+    while (has_writes or store.table.changed_at > snapshot) and size <= len(first) < LARGEST_BATCH:
         size *= GROWTH
-        more = first_committed(view, index, value, index._buckets.get(value), size)
+        more = first_committed(store, view, index, value, index._buckets.get(value), size)
         yield [row for key, row in more.items() if key not in first]
         first = first | more
     if has_writes or len(first) >= size:
@@ -159,7 +159,7 @@ def _seek_lazily(view: View, index: Index, value: Any, bucket: Any) -> Iterator[
 
 
 def read_range(
-    store: "TableStore",
+    store: "MemoryStore",
     view: View,
     index: Index,
     near: Bound,
@@ -171,41 +171,41 @@ def read_range(
 ) -> tuple[list[Any], Bound]:
     """See `Storage.read_range`."""
     if type(near) is Resumption:
-        return near.read_range(store, view, index, near, far, reverse, with_keys, size, last)
+        return near.read_range(view, index, near, far, reverse, with_keys, size, last)
     snapshot = view.snapshot
     rows = store._rows
     buckets = None if index.is_primary else index._buckets
     writes: Writes = _NOTHING
     own = _NOTHING
     own_near, origin, place, wanted = near, None, None, size
-    overlay = view.by_table.get(store)
+    overlay = view.by_table.get(store.table)
     if overlay is not None:
         writes = overlay.writes
         size += 1
         if overlay.indexed and (last or wanted < _BULK_BATCH):
-            origin = (index, near, reverse, min(store.changed_at, snapshot))
+            origin = (index, near, reverse, min(store.table.changed_at, snapshot))
             skips = overlay.skips
             near = skips.get(origin, near)
-    if origin is None and store.changed_at > snapshot:
+    if origin is None and store.table.changed_at > snapshot:
         place = near, reverse, overlay and (overlay, overlay.rewritten)
         near = _remembered(view, index).get(place, near)
     found: list[Any] = []
     while True:
         if overlay is not None:
             own = overlay.batch(index, own_near, far, reverse, size)
-        if not own and origin is None and store.changed_at <= snapshot and _has_small_buckets(index):
-            keys, rest = index._key_batch(near, far, reverse, size)
-            fetched = _fetch(index, keys, writes, snapshot, with_keys)
+        if not own and origin is None and store.table.changed_at <= snapshot and _has_small_buckets(store, index):
+            keys, rest = index._key_batch(near, far, reverse, size, len(rows))
+            fetched = _fetch(store, index, keys, writes, snapshot, with_keys)
             if fetched is not None:
                 found += fetched
                 if rest is None or len(found) >= wanted:
                     return found, rest
                 near = own_near = rest
                 continue
-        if store.changed_at <= snapshot:
+        if store.table.changed_at <= snapshot:
             entries = index._sorted_part.batch(near, far, reverse, size)
-        if store.changed_at > snapshot:
-            entries = _entries_at_snapshot(view, index, near, far, reverse, size)
+        if store.table.changed_at > snapshot:
+            entries = _entries_at_snapshot(store, view, index, near, far, reverse, size)
         if own:
             entries = _merged(entries, own, reverse, size)
         is_long = place is not None and not found and size > max(wanted + 1, _MANY_INVISIBLE)
@@ -213,14 +213,14 @@ def read_range(
         for entry in entries:
             key: Any = entry if buckets is None else buckets.get(entry)
             row = _NOTHING if type(key) is dict else rows.get(key)
-            if row is _NOTHING or store.changed_at > snapshot:
+            if row is _NOTHING or store.table.changed_at > snapshot:
                 if (
                     last
                     and (row is _NOTHING or _lost_many(index, entry))
-                    and len(first := first_committed(view, index, entry, key, wanted)) == wanted
+                    and len(first := first_committed(store, view, index, entry, key, wanted)) == wanted
                 ):
                     return [*found, *(first.items() if with_keys else first.values())], None
-                found += committed(index, entry, writes, snapshot, with_keys)
+                found += committed(store, index, entry, writes, snapshot, with_keys)
             elif row is not None and key not in writes:
                 found.append((key, row) if with_keys else row)
             if own and entry in own:
@@ -245,25 +245,28 @@ def _merged(entries: list[Any], others: Iterable[Any], reverse: bool, size: int)
     return list(dict.fromkeys(entries))[:size]
 
 
-def _entries_at_snapshot(view: View, index: Index, near: Bound, far: Bound, reverse: bool, size: int) -> list[Any]:
+def _entries_at_snapshot(
+    store: "MemoryStore", view: View, index: Index, near: Bound, far: Bound, reverse: bool, size: int
+) -> list[Any]:
     """Read a batch during or after newer commits. An entry that the first step misses is recorded for the second."""
     entries = index._sorted_part.batch(near, far, reverse, size, copy=True)
     if not (index.is_primary or index._gone):
         return entries
     known = _remembered(view, index)
     removed = known.get(RemovedEntries) or known.setdefault(RemovedEntries, RemovedEntries())
-    others = removed.current(index, view.snapshot).batch(near, far, reverse, size)
+    others = removed.current(store, index, view.snapshot).batch(near, far, reverse, size)
     return _merged(entries, others, reverse, size) if others else entries
 
 
-def _has_small_buckets(index: Index) -> bool:
-    return index.is_primary or len(index.store._rows) <= len(index._buckets) * _BULK_BATCH
+def _has_small_buckets(store: "MemoryStore", index: Index) -> bool:
+    return index.is_primary or len(store._rows) <= len(index._buckets) * _BULK_BATCH
 
 
-def _fetch(index: Index, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool) -> list[Any] | None:
+def _fetch(
+    store: "MemoryStore", index: Index, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool
+) -> list[Any] | None:
     """Fetch the committed rows of keys that were just read from the index, or None if the table has changed."""
-    store = index.store
-    if store.changed_at > snapshot:
+    if store.table.changed_at > snapshot:
         return None
     if writes:
         keys = list(filterfalse(writes.__contains__, keys))
@@ -271,51 +274,67 @@ def _fetch(index: Index, keys: list[Key], writes: Writes, snapshot: int, with_ke
     return list(zip(keys, rows, strict=True)) if with_keys else rows
 
 
-def first_committed(view: View, index: Index, value: Any, bucket: Any, count: int) -> dict[Key, Any]:
+def first_committed(
+    store: "MemoryStore", view: View, index: Index, value: Any, bucket: Any, count: int
+) -> dict[Key, Any]:
     """Return the first `count` results of `committed` by key. The cost does not grow with the bucket, or only once."""
-    store, snapshot, overlay = index.store, view.snapshot, view.by_table.get(index.store)
-    version = store.changed_at
+    snapshot, overlay = view.snapshot, view.by_table.get(index.store)
+    version = store.table.changed_at
     if type(bucket) is dict and len(bucket) > LONG_QUEUE:
         index._note_queue(value)
     if version <= snapshot and type(bucket) is dict:
         with suppress(RuntimeError):  # a concurrent commit resized the bucket
             keys = islice(bucket, count) if overlay is None else overlay.first_unwritten(index, bucket, count, version)
             found = {key: store._rows.get(key) for key in keys}
-            if store.changed_at <= snapshot:
+            if store.table.changed_at <= snapshot:
                 return found
     known = _remembered(view, index)
     if (rows := known.get((value,))) is None:
         size = 2 * count + _MANY_INVISIBLE
         for some in (count + 1, size):
-            candidates = _first_candidates(index, value, snapshot, some)
-            items = _visible(index, value, candidates, _NOTHING if overlay is None else overlay.writes, snapshot, True)
+            candidates = _first_candidates(store, index, value, snapshot, some)
+            items = _visible(
+                store, index, value, candidates, _NOTHING if overlay is None else overlay.writes, snapshot, True
+            )
             if len(items) >= count or len(candidates) < some:
                 return dict(items[:count])
-        rows = known[value,] = dict(committed(index, value, _NOTHING, snapshot, True))
+        rows = known[value,] = dict(committed(store, index, value, _NOTHING, snapshot, True))
     keys = islice(rows, count) if overlay is None else overlay.first_unwritten(index, rows, count, snapshot)
     return {key: rows[key] for key in keys}
 
 
-def _first_candidates(index: Index, value: Any, snapshot: int, count: int) -> list[Key]:
+def _first_candidates(store: "MemoryStore", index: Index, value: Any, snapshot: int, count: int) -> list[Key]:
     bucket = index._buckets.get(value)
     keys = first_of(bucket, count) if type(bucket) is dict else keys_of_bucket(bucket)
-    return keys if len(keys) == count else keys + index._gone_keys(value, snapshot, count - len(keys))
+    return keys if len(keys) == count else keys + _gone_keys(store, index, value, snapshot, count - len(keys))
 
 
-def committed(index: Index, value: Any, writes: Writes, snapshot: int, with_keys: bool) -> list[Any]:
+def _gone_keys(store: "MemoryStore", index: Index, value: Any, snapshot: int, most: int = maxsize) -> list[Key]:
+    """The first of the keys that lost this value and whose former rows the snapshot may see."""
+    if index.is_primary or not (keys := index._former_values().get(value)):  # `Index._keys` covers a primary key
+        return []
+    if len(keys) > MANY_VERSIONS and (recent := keys_since(store, snapshot)) is not None:
+        return first_of(filter(keys.__contains__, recent), most)
+    return first_of(keys, most)
+
+
+def committed(
+    store: "MemoryStore", index: Index, value: Any, writes: Writes, snapshot: int, with_keys: bool
+) -> list[Any]:
     """Return the rows, or (key, row) pairs, that have an index value at `snapshot` and whose keys are not in `writes`."""
-    store = index.store
     keys = index._keys(value)
     if writes:
         keys = list(filterfalse(writes.__contains__, keys))
-    rows = list(map(store.newest, keys))
-    if store.changed_at <= snapshot and not index.is_primary:
+    rows = list(map(store._rows.get, keys))
+    if store.table.changed_at <= snapshot and not index.is_primary:
         return list(zip(keys, rows, strict=True)) if with_keys else rows
-    return _visible(index, value, keys + index._gone_keys(value, snapshot), writes, snapshot, with_keys)
+    return _visible(store, index, value, keys + _gone_keys(store, index, value, snapshot), writes, snapshot, with_keys)
 
 
-def _visible(index: Index, value: Any, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool) -> list[Any]:
-    store, found = index.store, []
+def _visible(
+    store: "MemoryStore", index: Index, value: Any, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool
+) -> list[Any]:
+    found = []
     for key in dict.fromkeys(keys):
         row = store.get(key, snapshot)
         if row is not None and key not in writes and same(index.value_of(row), value):

@@ -5,7 +5,7 @@ by ascending versions. A reader takes keys from the entries first and from `_gon
 the row that its snapshot sees.
 """
 
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import chain, compress, takewhile
@@ -142,9 +142,9 @@ class InvertedIndex(ComputedIndex):
         """Like `Index.discard`."""
         self._postings.remove_many(self.pairs(rows, rows.values()))
 
-    def check(self) -> None:
+    def check(self, rows: Mapping[Key, Row]) -> None:
         """Raise InternalError if the entries disagree with the rows."""
-        rows, expected = self.store._rows, self.new_entries(is_ordered=True)
+        expected = self.new_entries(is_ordered=True)
         expected.add_many(self.pairs(rows, rows.values()))
         if self._postings.contents() != expected.contents():
             raise InternalError(f"index {self.name} of table {self.store.name} differs from the rows")

@@ -14,7 +14,7 @@ from exdbsql.schema.values.spans import Span, span_of_point
 from exdbsql.schema.values.typed_value import TypedValue
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 Branch: TypeAlias = tuple[InvertedIndex | ExclusionIndex, Sequence[Condition]]
 """The rows that match all conditions in one index. A search is the union of its branches."""
@@ -23,7 +23,7 @@ _FEW_WRITES: Final = 8
 
 
 def search(
-    store: "TableStore", branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int
+    store: "MemoryStore", branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int
 ) -> list[Key] | None:
     """Return distinct keys that include those of all visible matches, or None if an index may have more than `most`.
 
@@ -43,7 +43,7 @@ def search(
             return None
         if overlay is not None:
             keys += own_candidates(overlay, index, conditions)
-        if store.changed_at > snapshot:
+        if store.table.changed_at > snapshot:
             keys += index.changed_keys(snapshot)
         elif not found and overlay is None:
             found = keys

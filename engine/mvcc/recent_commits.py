@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from exdbsql.engine.mvcc.versions import Key
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 RecentCommits = tuple[tuple[int, int, tuple[Key, ...]], ...]
 """The table's version before each commit, its version afterwards and the written keys, newest first."""
@@ -20,15 +20,15 @@ _COMMITS: Final = 64
 _KEYS_PER_COMMIT: Final = 256
 
 
-def note_commit(store: "TableStore", version: int, keys: Collection[Key]) -> None:
+def note_commit(store: "MemoryStore", version: int, keys: Collection[Key]) -> None:
     """Record a commit. The caller holds the commit lock."""
     is_small = len(keys) <= _KEYS_PER_COMMIT
-    store._recent = ((store.changed_at, version, tuple(keys)), *store._recent[:_COMMITS]) if is_small else ()
+    store._recent = ((store.table.changed_at, version, tuple(keys)), *store._recent[:_COMMITS]) if is_small else ()
 
 
-def keys_since(store: "TableStore", snapshot: int) -> Collection[Key] | None:
+def keys_since(store: "MemoryStore", snapshot: int) -> Collection[Key] | None:
     """Return at least the keys that commits have changed after a snapshot, or None if they are not all recorded."""
-    known_from = store.changed_at
+    known_from = store.table.changed_at
     recent = store._recent
     if not recent or recent[-1][0] > snapshot:
         return None

@@ -20,7 +20,6 @@ from typing import TYPE_CHECKING, Final
 from exdbsql.schema.base.locks import new_lock
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.disk.contents import Contents
     from exdbsql.engine.mvcc.table import TableStore
 
 _EPOCH_2025_MS: Final = 1_735_689_600_000
@@ -68,7 +67,7 @@ class RowIds:
         """Continue after the highest ID in these tables, before a standalone database has sessions."""
         keys = (
             chain(
-                _last_key(store._contents) if store.is_on_disk else store._rows,
+                store.storage.highest_keys(),
                 [store.distributed.highest_row_id()] if store.distributed else (),
             )
             for store in stores
@@ -84,8 +83,3 @@ class RowIds:
         with self._lock:
             self._next = (node_id + 1 << _NODE_SHIFT) + (start_ms << _TIME_SHIFT)
             self._next_wide = _FIRST_WIDE_ID + (start_ms << _RANDOM_BITS) + secrets.randbits(_RANDOM_BITS)
-
-
-def _last_key(contents: "Contents") -> list[object]:
-    """Return the highest key of a table on disk, if it has one. Integers follow tuples there."""
-    return list(contents.layouts.decode_many(contents.rows.read(reverse=True, count=1)[1])[0])

@@ -6,7 +6,7 @@ The lists are shared and must not be modified. Commits record their changes, and
 the list (:mod:`exdbsql.engine.mvcc.scan_replay`). After many changes the lists are dropped, so they do not retain dead
 values.
 
-One atomic C call builds a list (:mod:`exdbsql.engine.mvcc.table`). The list is valid for all snapshots from
+One atomic C call builds a list (:mod:`exdbsql.engine.mvcc.memory_store`). The list is valid for all snapshots from
 `changed_at` on, provided that this version was published before the call and is unchanged after it. The recorded
 changes are then complete, because commits record before they publish.
 
@@ -31,7 +31,7 @@ from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.versions import ROWS, Key, Row
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 MOST_CHANGES: Final = 256
 """So many changed rows are noted; with more the lists are made anew."""
@@ -83,7 +83,7 @@ class ScanCache:
 # what commits call, under the commit lock and before they publish
 
 
-def note_change(store: "TableStore", version: int, key: Key, is_new: bool, row: Row | None) -> None:
+def note_change(store: "MemoryStore", version: int, key: Key, is_new: bool, row: Row | None) -> None:
     """Record one row change for the scan cache."""
     changes = store._scan_changes
     if len(changes) >= MOST_CHANGES:
@@ -97,7 +97,7 @@ def note_change(store: "TableStore", version: int, key: Key, is_new: bool, row: 
     changes.append((version, key, is_new, row))
 
 
-def note_changes(store: "TableStore", version: int, writes: Mapping[Key, Row | None]) -> None:
+def note_changes(store: "MemoryStore", version: int, writes: Mapping[Key, Row | None]) -> None:
     """Record upcoming row changes for the scan cache."""
     if len(writes) > MOST_CHANGES:
         forget(store, version, len(writes))
@@ -106,7 +106,7 @@ def note_changes(store: "TableStore", version: int, writes: Mapping[Key, Row | N
         note_change(store, version, key, key not in store._rows, row)
 
 
-def forget(store: "TableStore", version: int, changes: int | None = None) -> None:
+def forget(store: "MemoryStore", version: int, changes: int | None = None) -> None:
     """Drop the lists: what commits up to `version` have changed is not known.
 
     The derived caches stay while the number of `changes` is small for the table, because they may retain dead rows.
@@ -123,7 +123,7 @@ def forget(store: "TableStore", version: int, changes: int | None = None) -> Non
 # what scans call
 
 
-def derived(store: "TableStore", key: Hashable, make: Callable[[], Any]) -> Any:
+def derived(store: "MemoryStore", key: Hashable, make: Callable[[], Any]) -> Any:
     """The cache that a batch form keeps under `key`. A table keeps only the most recently made ones."""
     scans = store._scans
     if scans is None:
@@ -138,7 +138,7 @@ def derived(store: "TableStore", key: Hashable, make: Callable[[], Any]) -> Any:
 
 
 def columns(
-    store: "TableStore", snapshot: int, positions: Sequence[int], writes: Writes | None, room: int | None
+    store: "MemoryStore", snapshot: int, positions: Sequence[int], writes: Writes | None, room: int | None
 ) -> list[list[Any]] | None:
     """See `Shortcuts.cached_columns`. Return None after a newer commit or many `writes`."""
     found = None if writes and len(writes) > MOST_CHANGES else _shared(store, snapshot, positions, room)
@@ -149,16 +149,16 @@ def columns(
         return lists
     rows = store._rows
     changes = [(0, key, key not in rows, row) for key, row in writes.items() if row is not None or key in rows]
-    if scans.keys is None or store.changed_at != scans.version:
+    if scans.keys is None or store.table.changed_at != scans.version:
         return None
     made = replayed(scans.keys, changes)
     return None if made is None else [applied(values, made[1], at) for at, values in zip(positions, lists, strict=True)]
 
 
 def _shared(
-    store: "TableStore", snapshot: int, positions: Sequence[int], room: int | None
+    store: "MemoryStore", snapshot: int, positions: Sequence[int], room: int | None
 ) -> tuple[ScanCache, list[list[Any]]] | None:
-    changed_at = store.changed_at
+    changed_at = store.table.changed_at
     if changed_at > snapshot:
         return None
     scans = store._scans
@@ -186,7 +186,7 @@ def _shared(
                 made = list(rows if position == ROWS else map(itemgetter(position), rows))
             except RuntimeError:  # a commit came between the making of the iterator and the first row
                 return None
-            if store.changed_at != changed_at:
+            if store.table.changed_at != changed_at:
                 return None
             scans.read_once[position] = position != ROWS
             if room is not None:
@@ -198,16 +198,16 @@ def _shared(
     return scans, found
 
 
-def _keep_keys(store: "TableStore", scans: ScanCache, room: int | None) -> None:
+def _keep_keys(store: "MemoryStore", scans: ScanCache, room: int | None) -> None:
     """Record the keys of a long table, so that later changes can be applied to its lists."""
     if len(store._rows) >= _LONG and (room is None or room >= len(store._rows) * _POINTER):
         keys = list(store._rows)
-        if store.changed_at == scans.version:
+        if store.table.changed_at == scans.version:
             untrack(keys)
             scans.keys = keys
 
 
-def _replayed(store: "TableStore", scans: ScanCache | None, changed_at: int) -> ScanCache | None:
+def _replayed(store: "MemoryStore", scans: ScanCache | None, changed_at: int) -> ScanCache | None:
     changes = list(store._scan_changes)  # Read before `_changes_from`, which tells whether the list is complete.
     if scans is None or scans.keys is None or not store._changes_from <= scans.version <= changed_at:
         return None
@@ -227,9 +227,9 @@ def _replayed(store: "TableStore", scans: ScanCache | None, changed_at: int) -> 
     return made
 
 
-def _copy_numbers(store: "TableStore", position: int, values: list[Any]) -> None:
+def _copy_numbers(store: "MemoryStore", position: int, values: list[Any]) -> None:
     """Replace the numbers of a shared list by equal ones, in one step that other readers cannot observe."""
-    kind = store.definition.columns[position].type
+    kind = store.table.definition.columns[position].type
     with suppress(TypeError):  # a NULL
         if kind.is_integer:
             values[:] = array("q", values).tolist()

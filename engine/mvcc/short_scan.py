@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.versions import Key, Row
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 _ORDERED: Final = 256
 """A shorter range is always listed in index order, so that ties and sums agree with those of `read_short`."""
@@ -27,23 +27,23 @@ _PROBED: Final = 32
 """Looking up each integer of a narrower range is cheaper than searching for its bounds."""
 
 
-def scan_short(store: "TableStore", offset: int, limit: int, snapshot: int) -> dict[Key, Row] | None:
+def scan_short(store: "MemoryStore", offset: int, limit: int, snapshot: int) -> dict[Key, Row] | None:
     """See `Shortcuts.scan_short`."""
     try:
         rows = dict(islice(store._rows.items(), offset, offset + limit))
     except RuntimeError:  # a concurrent commit resized the table
         return None
-    return None if store.changed_at > snapshot else rows
+    return None if store.table.changed_at > snapshot else rows
 
 
-def first_keys(store: "TableStore", count: int) -> list[Key] | None:
+def first_keys(store: "MemoryStore", count: int) -> list[Key] | None:
     """See `Shortcuts.first_keys`."""
     keys = first_of(store._rows, count)
     return keys + first_of(store._chains, count - len(keys))
 
 
 def read_short(
-    store: "TableStore",
+    store: "MemoryStore",
     index: Any,
     prefix: Any,
     near: Bound,
@@ -54,15 +54,15 @@ def read_short(
     own: Any,
 ) -> list[Any] | None:
     """See `Shortcuts.read_short`."""
-    version = store.changed_at
+    version = store.table.changed_at
     if version > snapshot:
         return None
     rows = store._rows
     try:
-        if store in own:
-            if type(own[store].writes) is not dict:
+        if store.table in own:
+            if type(own[store.table].writes) is not dict:
                 return None
-            found = _with_writes(index, prefix, near, far, reverse, limit, version, own[store])
+            found = _with_writes(rows, index, prefix, near, far, reverse, limit, version, own[store.table])
         elif prefix is ALL_GROUPS and index.is_primary and index.width == 1:
             if (
                 near
@@ -87,16 +87,16 @@ def read_short(
                 elif len(found) < limit:
                     found += map(rows.get, bucket if len(bucket) < limit else islice(bucket, limit))
     except (KeyError, RuntimeError, TypeError):
-        if store.changed_at <= snapshot and not store.is_on_disk:
+        if store.table.changed_at <= snapshot and store.table.storage is store:
             raise
         return None  # a concurrent commit deleted a row, resized a bucket or moved a row out of the index
-    if store.changed_at > snapshot or store.is_on_disk:
+    if store.table.changed_at > snapshot or store.table.storage is not store:
         return None
     return found if len(found) <= limit else found[:limit]
 
 
 def read_group(
-    store: "TableStore", index: Any, values: Row, reverse: bool, limit: int | None, snapshot: int, own: Any
+    store: "MemoryStore", index: Any, values: Row, reverse: bool, limit: int | None, snapshot: int, own: Any
 ) -> list[Row] | None:
     """See `Shortcuts.read_group`."""
     prefix = (tuple(map(canonical, values)) if index.order.may_be_nan else values)[index._entries.head]
@@ -108,25 +108,25 @@ def read_group(
     return found if limit or found is None or len(found) < SHORT_RANGE else None
 
 
-def list_keys(store: "TableStore", index: Index | None, start: Bound, stop: Bound, snapshot: int) -> list[Key] | None:
+def list_keys(store: "MemoryStore", index: Index | None, start: Bound, stop: Bound, snapshot: int) -> list[Key] | None:
     """See `Shortcuts.list_keys`."""
-    if store.changed_at > snapshot:
+    if store.table.changed_at > snapshot:
         return None
     if index is None:
         keys = list(store._rows)
     else:
-        keys, rest = index._key_batch(start, stop, False, _ORDERED)
+        keys, rest = index._key_batch(start, stop, False, _ORDERED, len(store._rows))
         if rest is not None:
             buckets = index._buckets_between(start, stop)
-            keys = keys_of_buckets(buckets) if index._has_duplicates() else buckets
+            keys = keys_of_buckets(buckets) if index._has_duplicates(len(store._rows)) else buckets
     if len(keys) > _ORDERED:
         untrack(keys)  # the caller's allocations would make the collector visit every key
-    return None if store.changed_at > snapshot else keys
+    return None if store.table.changed_at > snapshot else keys
 
 
-def seek_short(store: "TableStore", index: Index, value: Any, limit: int, snapshot: int, own: Any) -> list[Any] | None:
+def seek_short(store: "MemoryStore", index: Index, value: Any, limit: int, snapshot: int, own: Any) -> list[Any] | None:
     """Like `read_short`, for one value of a secondary index."""
-    version, bucket = store.changed_at, index._buckets.get(value)
+    version, bucket = store.table.changed_at, index._buckets.get(value)
     if version > snapshot:
         return None
     if type(bucket) is not dict:
@@ -134,8 +134,8 @@ def seek_short(store: "TableStore", index: Index, value: Any, limit: int, snapsh
     elif len(bucket) > LONG_QUEUE:
         index._note_queue(value)
     try:
-        if store in own:
-            overlay = own[store]
+        if store.table in own:
+            overlay = own[store.table]
             found = [*map(store._rows.get, overlay.first_unwritten(index, bucket, limit, version))]
             if len(found) < limit:
                 found += map(overlay.writes.get, overlay.own_keys(index, value, limit - len(found)))
@@ -143,14 +143,14 @@ def seek_short(store: "TableStore", index: Index, value: Any, limit: int, snapsh
             found = [*map(store._rows.get, islice(bucket, limit))]
     except RuntimeError:  # a concurrent commit resized the bucket
         return None
-    return None if store.changed_at > snapshot or store.is_on_disk else found
+    return None if store.table.changed_at > snapshot or store.table.storage is not store else found
 
 
 def count_short(
-    store: "TableStore", index: Any, prefix: Any, start: Bound, stop: Bound, snapshot: int, own: Any
+    store: "MemoryStore", index: Any, prefix: Any, start: Bound, stop: Bound, snapshot: int, own: Any
 ) -> int | None:
     """Count the rows of a range without reading them. Return None if the table has changed or has own writes."""
-    if store in own or store.changed_at > snapshot:
+    if store.table in own or store.table.changed_at > snapshot:
         return None
     count: int
     if prefix is not ALL_GROUPS:
@@ -158,22 +158,30 @@ def count_short(
     elif index.width == 1 and start and stop and start[0] is stop[0] and start[1] < stop[1] and not index.is_primary:
         bucket = index._buckets.get(start[0])
         count = len(bucket) if type(bucket) is dict else int(bucket is not None)
-    elif index._has_duplicates():
+    elif index._has_duplicates(len(store._rows)):
         count = count_keys(index._buckets_between(start, stop))
     else:
         count = index._sorted_part.count(start, stop)
-    return None if store.changed_at > snapshot or store.is_on_disk else count
+    return None if store.table.changed_at > snapshot or store.table.storage is not store else count
 
 
 def _with_writes(
-    index: Any, prefix: Any, near: Bound, far: Bound, reverse: bool, limit: int, version: int, overlay: Overlay
+    rows: dict[Key, Row],
+    index: Any,
+    prefix: Any,
+    near: Bound,
+    far: Bound,
+    reverse: bool,
+    limit: int,
+    version: int,
+    overlay: Overlay,
 ) -> list[Any]:
     """Merge the first committed rows that the transaction has not written with the first of its own.
 
     If leading entries are hidden by own writes, the rest of their batch is kept, and the next read begins with it.
     """
     own = overlay.first_rows(index, prefix, near, far, reverse, limit)
-    rows, writes = index.store._rows, overlay.writes
+    writes = overlay.writes
     found: list[Any] = []
     origin = known = skip = None
     if overlay.indexed:

@@ -1,7 +1,5 @@
 """The optional part of the storage interface (:mod:`.storage`). The defaults are correct for every store.
 
-A *template* returns Python source, and its arguments are source too. It reads the newest state.
-
 A *short read* returns None to select the general operation, and must do so if the table has changed since the snapshot.
 `own` is `View.by_table`. With the `prefix` of a group (see `Index.split`), bounds apply to the other columns. With
 `ALL_GROUPS`, they apply to whole entries.
@@ -9,79 +7,70 @@ A *short read* returns None to select the general operation, and must do so if t
 A *cache* holds lists that readers share and must not modify. `room` is the number of bytes that it may add, or None.
 """
 
-from collections.abc import Callable, Hashable, Sequence
-from typing import Any, Final
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from typing import Any, Final, Protocol
 
 from exdbsql.engine.mvcc.batches import LARGEST_BATCH
-from exdbsql.engine.mvcc.generated_code import indented
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.sorted_set import Bound
-from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.versions import Key, Row
 
 SHORT_RANGE: Final = 128
 """The greatest limit of a short read."""
 
 
-class Shortcuts:
-    """Templates, short reads and caches."""
+class Shortcuts(Protocol):
+    """Short reads and caches."""
 
     __slots__ = ()
-
-    def row_code(self, store: str, key: str) -> str:
-        """An expression for the row of a key, or None."""
-        return f"{store}.newest({key})"
-
-    def taken_code(self, index: str, value: str, key: str) -> str:
-        """A test of whether a row other than that of `key`, which may be None, has a value in a secondary index."""
-        return f"{index}.store.lookup({index}, ({value},)) not in ([], [{key}])"
-
-    def lookup_code(self, index: str, value: str, several: list[str]) -> list[str]:
-        """Lines that set ``key`` to the only key of a value or None, or else run `several` with the list ``keys``."""
-        found = [f"keys = {index}.store.lookup({index}, ({value},))", "key = keys[0] if keys else None"]
-        return [*found, "if len(keys) > 1:", *indented(several)]
 
     def batch_rows(self) -> int:
         """How many rows a reader should fetch at a time, at most."""
         return LARGEST_BATCH
 
-    def count_at(self, snapshot: int) -> int | None:
-        """Return the number of rows at a snapshot, or None if only a scan can tell."""
-
     def scan_short(self, offset: int, limit: int, snapshot: int) -> dict[Key, Row] | None:
         """Return some of the first committed rows, in the order of `Storage.rows_at`."""
+        return None
 
     def first_keys(self, count: int) -> list[Key] | None:
         """Return the first keys that an open snapshot may see, in the order of `Storage.rows_at`. They may repeat."""
+        return None
 
     def read_short(
         self, index: Index, prefix: Any, near: Bound, far: Bound, reverse: bool, limit: int, snapshot: int, own: Any
     ) -> list[Row] | None:
         """Return the first `limit` rows from `near` towards `far`."""
+        return None
 
     def read_group(
         self, index: Index, values: Row, reverse: bool, limit: int | None, snapshot: int, own: Any
     ) -> list[Row] | None:
         """Return the first `limit` rows of the group with these leading values."""
+        return None
 
     def seek_short(self, index: Index, value: Any, limit: int, snapshot: int, own: Any) -> list[Row] | None:
         """Return `limit` rows with a value in a secondary index, or all if there are fewer."""
+        return None
 
     def count_short(self, index: Index, prefix: Any, start: Bound, stop: Bound, snapshot: int, own: Any) -> int | None:
         """Count the rows of a range."""
+        return None
 
     def list_keys(self, index: Index | None, start: Bound, stop: Bound, snapshot: int) -> list[Key] | None:
         """Return the committed keys of a range, or those of the table, in any order."""
+        return None
 
     def cached_columns(
-        self, snapshot: int, positions: Sequence[int], writes: Writes | None, room: int | None
+        self, snapshot: int, positions: Sequence[int], writes: Mapping[Key, Row | None] | None, room: int | None
     ) -> list[list[Any]] | None:
         """Return columns of the rows of `Storage.rows_at`, or None. The position `ROWS` stands for whole rows."""
+        return None
 
     def cached_integers(
         self, position: int, values: list[Any], scale: int, room: int | None = None
     ) -> list[int] | None:
         """Return a numeric list from `cached_columns` as scaled integers, or None."""
+        return None
 
     def cached(self, key: Hashable, make: Callable[[], Any]) -> Any:
         """Return the result of `make`, which is valid at every version and has a method ``size``."""
@@ -94,6 +83,3 @@ class Shortcuts:
     def cache_size(self) -> int:
         """Estimate the bytes of the caches."""
         return 0
-
-    def drop_caches(self) -> None:
-        """Evict the caches."""

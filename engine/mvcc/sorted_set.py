@@ -14,7 +14,7 @@ A reader that holds `top` finds every entry that existed when it read `top` and 
 """
 
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from operator import attrgetter
 from typing import Any, Final, TypeAlias
 from uuid import UUID
@@ -37,6 +37,17 @@ _MERGE_SHARE: Final = 8
 
 _LINEAR_SEARCH: Final = 16
 """A linear search beats bisection for an entry within about this distance."""
+
+
+class Resumption(tuple[Any, bool]):
+    """A bound among the rows of one value. As a `Bound`, it includes that whole value.
+
+    Attributes:
+        read_range: continues the read on disk, if the table has moved to memory meanwhile.
+    """
+
+    position: bytes
+    read_range: Callable[..., tuple[list[Any], Bound]]
 
 
 def within(entry: Any, start: Bound, stop: Bound) -> bool:

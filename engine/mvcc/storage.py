@@ -1,13 +1,14 @@
 """The storage interface: how code outside this package reads and changes the committed rows of one table.
 
 A *store* maps keys to rows and maintains the entries of the table's indexes. An `Index` argument only says which
-entries are meant. `TableStore` is the store in memory, and `DiskStore` (:mod:`.disk.store`) the one on disk.
+entries are meant. A table (:mod:`.table`) holds either a `MemoryStore` or a `DiskStore`.
 tests/engine/mvcc/test_storage.py is their contract.
 
 1. A snapshot is a version number. A read needs no lock and is exact, provided that its snapshot is registered
    (:mod:`.snapshots`). A read at `NEWEST` is exact under the commit lock. Without the lock, it may see part of a commit.
-2. A commit raises `changed_at` before it changes anything. A reader may therefore read the newest state first and
-   `changed_at` second. If that is not above its snapshot, the result is valid, even for an unregistered snapshot.
+2. A commit raises the table's `changed_at` before it changes anything. A reader may therefore read the newest state
+   first and `changed_at` second. If that is not above its snapshot, the result is valid, even for an unregistered
+   snapshot.
 3. No result changes with later commits. A result that can be as large as the table is an iterator or an abstract
    mapping, which a store may fill on demand.
 4. Changes are serial, under the commit lock. A store accepts any row. Constraints, conflicts and durability belong to
@@ -22,15 +23,19 @@ its dots and the accounting of memory.
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol, Self
 
+from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.disposal import Disposal, Footprint
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_scan import Branch
+from exdbsql.engine.mvcc.journal import Journal
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.projection import Projection
+from exdbsql.engine.mvcc.shortcuts import Shortcuts
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.errors import Error
@@ -89,21 +94,28 @@ class Inheritance(Protocol):
         """
 
 
-class Storage(Protocol):
+class Storage(Shortcuts, Protocol):
     """The rows and index entries of one table.
 
     Attributes:
-        changed_at: the version of the last commit that has begun to change the table.
-        newest: `get` at `NEWEST`. It is an attribute, so that it can be a built-in function.
-        apply: ``apply(store, version, writes)`` changes rows and indexes, and returns the growth in estimated bytes.
-            It is an attribute, so that it can be generated.
+        table: its owner. After a move, the owner has another store, and this one no longer changes.
+        disk: where the rows are, or None for memory.
+        _disposal: stands for the rows in a `Footprint`.
+        _predecessor: the store that had the rows before they were all removed (see `follow`).
     """
 
     __slots__ = ()
 
-    changed_at: int
-    newest: Callable[[Key], Row | None]
-    apply: Callable[[Any, int, Writes], int]
+    table: "TableStore"
+    disk: Disk | None
+    _disposal: Disposal
+    _predecessor: Any
+
+    def attach(self) -> None:
+        """Set `newest` and `apply` of the table, and `bucket_of` of its present indexes. The call may be repeated."""
+
+    def beside(self, table: "TableStore") -> "Storage":
+        """Return an empty store for another table, in the same place."""
 
     # Rows
 
@@ -143,6 +155,17 @@ class Storage(Protocol):
         """Whether an open snapshot reads a frozen state. It then preserves no rows of later versions."""
         return False
 
+    def has_bulk_change_after(self, snapshot: int) -> bool:
+        """Whether a change has followed a snapshot whose keys are too many to list."""
+        return False
+
+    def items_between(self, low: Key | None, high: Key | None) -> Iterator[tuple[Key, Row]] | None:
+        """Iterate over the newest keys and rows from `low` to before `high`, if the store keeps them in key order."""
+        return None
+
+    def highest_keys(self) -> Iterable[Key]:
+        """Return keys of the newest rows, among them the highest integer."""
+
     # Indexes
 
     def lookup(self, index: Index, values: Collection[Any], snapshot: int = NEWEST) -> list[Key]:
@@ -174,6 +197,9 @@ class Storage(Protocol):
     def count(self) -> int:
         """Return the exact number of newest rows."""
 
+    def count_at(self, snapshot: int) -> int | None:
+        """Return the number of rows at a snapshot, or None if only a scan can tell."""
+
     def estimate_value(self, index: Index, value: Any, overlay: Overlay | None = None) -> int:
         """Estimate the newest rows that have a value, plus those in a write buffer."""
 
@@ -189,7 +215,14 @@ class Storage(Protocol):
     def version_count(self) -> int:
         """Return the number of keys that have old versions."""
 
-    # Changes
+    def stored_bytes(self, index: Index | None = None) -> int:
+        """Estimate the bytes of the rows or of an index in files."""
+        return 0
+
+    def footprint(self) -> Footprint:
+        """Return what dropping the table would free. No commit may change the table during the call."""
+
+    # Changes. `apply` is an attribute of the table.
 
     def apply_again(self, version: int, writes: Writes) -> None:
         """Finish an `apply` that was interrupted at an unknown point."""
@@ -206,6 +239,20 @@ class Storage(Protocol):
     def rebuild_index(self, index: Index) -> None:
         """Compute all entries of an index again, in one step. No query may be using the index."""
 
+    def drop_caches(self) -> None:
+        """Evict the caches."""
+
+    def check(self) -> None:
+        """Raise InternalError if an index disagrees with the rows."""
+
+    # Builds
+
+    def _followed(self) -> Any:
+        """See `Source`."""
+
+    def _new_journal(self) -> Journal:
+        """See `Source`."""
+
     def build_rows(self, source: Source, conversion: Conversion) -> Build:
         """Return a build that fills this new table with converted rows."""
 
@@ -216,18 +263,27 @@ class Storage(Protocol):
 
     # New definitions. A store returns every row in the layout of its own definition.
 
-    def inherit(self, old: "TableStore", without: Collection[Key]) -> Inheritance:
+    def inherit(self, old: Self, without: Collection[Key]) -> Inheritance:
         """Begin to take over from `old`, except for some keys. No reader knows this store yet."""
 
     @property
     def is_converting(self) -> bool:
         """Whether `convert_some` has work left."""
+        return False
 
     def convert_some(self, least: int = 0) -> int:
         """Rewrite some inherited rows in a short step, which no read can tell. Return the growth in estimated bytes."""
+        return 0
 
-    def follow(self, old: "TableStore") -> None:
+    def follow(self, old: Self) -> None:
         """Let this new, empty store answer earlier snapshots with the rows of `old`, which has the same definition."""
 
     def serves(self, snapshot: int, commit_lock: AbstractContextManager[Any]) -> bool:
         """Prepare for reads at an open snapshot, or return False if it precedes the store. The caller holds no lock."""
+
+    def _forget_predecessors(self, floor: int) -> None:
+        """Release the predecessors that no snapshot from `floor` on can read."""
+        store = self
+        while store._predecessor is not None and store.table.rebuilt_at > floor:
+            store = store._predecessor
+        store._predecessor = None

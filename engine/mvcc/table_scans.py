@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.storage import AFTER_ALL, Select
 from exdbsql.engine.mvcc.versions import Key, Row
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 LISTED_ROWS: Final = 100_000
 """The keys of any table up to this size are listed, which takes a millisecond and keeps the order of its rows."""
@@ -29,7 +29,7 @@ _Batch = tuple[list[Key], list[Row]]
 
 
 def scan(
-    store: "TableStore",
+    store: "MemoryStore",
     snapshot: int,
     select: Select,
     with_keys: bool,
@@ -39,15 +39,15 @@ def scan(
     """See `Storage.scan`. After a concurrent commit, one batch has all remaining rows."""
     left = len(store._rows)
     rows, given = iter(store._rows.items() if with_keys else store._rows.values()), []
-    while store.changed_at <= snapshot:
+    while store.table.changed_at <= snapshot:
         if left <= 0:
             return
         try:
             found = select(islice(rows, CACHED_ROWS))
         except (RuntimeError, *ROW_ERRORS):  # a concurrent commit may have resized the table or added the row
-            if store.changed_at <= snapshot:
+            if store.table.changed_at <= snapshot:
                 raise
-        if store.changed_at <= snapshot:
+        if store.table.changed_at <= snapshot:
             given.append(found)
             yield found
             left -= CACHED_ROWS
@@ -55,26 +55,26 @@ def scan(
     yield [row for row in select(visible.items() if with_keys else visible.values()) if key_of(row) not in seen]
 
 
-def export(store: "TableStore", snapshot: int, size: int) -> Iterator[_Batch]:
+def export(store: "MemoryStore", snapshot: int, size: int) -> Iterator[_Batch]:
     """See `Storage.export`."""
-    if store.primary is not None and len(store._rows) > LISTED_ROWS:
-        return _by_index(snapshot, store.primary, size)
+    if store.table.primary is not None and len(store._rows) > LISTED_ROWS:
+        return _by_index(snapshot, store, store.table.primary, size)
     return _by_key_list(snapshot, store, size)
 
 
-def _by_index(snapshot: int, index: Index, size: int) -> Iterator[_Batch]:
+def _by_index(snapshot: int, store: "MemoryStore", index: Index, size: int) -> Iterator[_Batch]:
     """Like `Storage.read_range`, but it resolves versions by batch and not by row."""
-    store, removed, sorted_keys = index.store, RemovedEntries(), 0
+    removed, sorted_keys = RemovedEntries(), 0
     after: Bound = None
     while True:
         keys = index._sorted_part.batch(after, None, False, size, copy=True)
-        if store.changed_at > snapshot:
-            if store.changed_at == AFTER_ALL or len(store._chains) > sorted_keys + SORTED_CHANGES:
+        if store.table.changed_at > snapshot:
+            if store.table.changed_at == AFTER_ALL or len(store._chains) > sorted_keys + SORTED_CHANGES:
                 yield from _by_key_list(snapshot, store, size, after)
                 return
             sorted_keys = len(store._chains)
             until = (keys[-1], True) if len(keys) == size else None
-            if missed := set(removed.current(index, snapshot).batch(after, until, False, size)).difference(keys):
+            if missed := set(removed.current(store, index, snapshot).batch(after, until, False, size)).difference(keys):
                 keys = sorted([*keys, *missed])[:size]
         if not keys:
             return
@@ -82,16 +82,16 @@ def _by_index(snapshot: int, index: Index, size: int) -> Iterator[_Batch]:
         after = keys[-1], True
 
 
-def _by_key_list(snapshot: int, store: "TableStore", size: int, after: Bound = None) -> Iterator[_Batch]:
+def _by_key_list(snapshot: int, store: "MemoryStore", size: int, after: Bound = None) -> Iterator[_Batch]:
     for keys in _listed_keys(snapshot, store, size):
         yield _visible(snapshot, store, keys if after is None else [key for key in keys if after[0] < key])
 
 
-def _listed_keys(snapshot: int, store: "TableStore", size: int) -> Iterator[list[Key]]:
+def _listed_keys(snapshot: int, store: "MemoryStore", size: int) -> Iterator[list[Key]]:
     keys = list(store._rows)
     untrack(keys)
     # A key that was deleted between the snapshot and the list has a chain.
-    unlisted = set(store._chains) if store.changed_at > snapshot else set()
+    unlisted = set(store._chains) if store.table.changed_at > snapshot else set()
     untrack(unlisted)
     keys.reverse()
     while keys:
@@ -104,10 +104,10 @@ def _listed_keys(snapshot: int, store: "TableStore", size: int) -> Iterator[list
         yield [unlisted.pop() for _ in range(min(size, len(unlisted)))]
 
 
-def _visible(snapshot: int, store: "TableStore", keys: list[Key]) -> _Batch:
+def _visible(snapshot: int, store: "MemoryStore", keys: list[Key]) -> _Batch:
     rows = store.get_many(keys, snapshot)
     if all(rows):
         return keys, rows
-    if store.changed_at > snapshot:
+    if store.table.changed_at > snapshot:
         keys = [key for key, row in zip(keys, rows, strict=True) if row is not None]
     return keys, [row for row in rows if row is not None]

@@ -21,30 +21,31 @@ from exdbsql.engine.mvcc.storage import AFTER_ALL
 from exdbsql.engine.mvcc.versions import Key, Row
 
 if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.memory_store import MemoryStore
     from exdbsql.engine.mvcc.table import TableStore
 
 
 class Takeover:
     """The :class:`~exdbsql.engine.mvcc.storage.Inheritance` of a store in memory."""
 
-    def __init__(self, store: "TableStore", old: "TableStore", without: Collection[Key]) -> None:
+    def __init__(self, store: "MemoryStore", old: "MemoryStore", without: Collection[Key]) -> None:
         self._store, self._old = store, old
-        self._omitted = {key: row for key in without if (row := old.newest(key)) is not None}
+        self._omitted = {key: row for key in without if (row := old.table.newest(key)) is not None}
         self._indexes: dict[Index, Index] = {}
         self._has_begun = False
         if self._omitted:  # The entries still have their keys, so readers must check each key against the rows.
-            store.changed_at = AFTER_ALL
+            store.table.changed_at = AFTER_ALL
 
     def rows(self, projection: Projection) -> None:
         """See `Inheritance`."""
         store, old = self._store, self._old
-        rows = ConvertingRows(old._rows, projection, store.size_of_rows)
+        rows = ConvertingRows(old._rows, projection, store.table.size_of_rows)
         for key in self._omitted:
             del rows[key]
-        size = converted_size(old, store, projection, self._omitted.values())
+        size = converted_size(old.table, store.table, projection, self._omitted.values())
         store._adopt_rows(cast(dict[Key, Row], rows), size, old._disposal)
-        if store.primary is not None and old.primary is not None:
-            self.entries(store.primary, old.primary)
+        if store.table.primary is not None and old.table.primary is not None:
+            self.entries(store.table.primary, old.table.primary)
 
     def entries(self, index: Index, former: Index) -> None:
         """See `Inheritance`."""
@@ -55,20 +56,20 @@ class Takeover:
         """See `Inheritance`."""
         is_repeated, self._has_begun = self._has_begun, True
         for former in self._indexes.values():
-            former._gone = LazyGone(partial(_all_gone, former, former._gone))
-        self._old.changed_at = AFTER_ALL
+            former._gone = LazyGone(partial(_all_gone, self._old, former, former._gone))
+        self._old.table.changed_at = AFTER_ALL
         for index, former in self._indexes.items() if self._omitted else ():
             if is_repeated:
-                index.rebuild()
+                index.rebuild(self._store._rows)
             else:
                 former.discard(self._omitted)  # These rows need not fit the expressions of the new index.
-        self._store.changed_at = version
+        self._store.table.changed_at = version
 
 
-def _all_gone(index: Index, earlier: Gone | LazyGone) -> dict[Any, Any]:
+def _all_gone(store: "MemoryStore", index: Index, earlier: Gone | LazyGone) -> dict[Any, Any]:
     if index.is_primary:
-        return chains_after_deletion(index.store, AFTER_ALL)
-    gone = gone_from(index, index.store._rows.items(), AFTER_ALL)
+        return chains_after_deletion(store, AFTER_ALL)
+    gone = gone_from(index, store._rows.items(), AFTER_ALL)
     return merged(index, gone, earlier.built() if isinstance(earlier, LazyGone) else earlier)
 
 

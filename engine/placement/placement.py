@@ -18,7 +18,7 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.advisory_work import advisory
 from exdbsql.engine.mvcc.disk.dots import move_dots
-from exdbsql.engine.mvcc.disk.moves import STEP_ROWS, Move, MoveToDisk, MoveToMemory, is_settled
+from exdbsql.engine.mvcc.moves import STEP_ROWS, Move, MoveToDisk, MoveToMemory, is_settled
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.placement import settings

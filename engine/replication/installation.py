@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.log.redo import take_in
-from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -64,7 +64,7 @@ class Installation:
         self._version = database.head[0] + VERSION_GAP
         self._reader = database.begin(read_only=True)  # while it is open, other commits keep the preimages
         self._tables = pending.live()
-        self._on_disk = [one.store for one in self._tables if isinstance(one.store, DiskStore) and one.writes]
+        self._on_disk = [one.store for one in self._tables if one.store.is_on_disk and one.writes]
         self.garbage = {one.store: Garbage(one.store) for one in self._tables if not one.store.is_on_disk}
         self.steps_done = 0
         self._steps = self._run()
@@ -112,10 +112,10 @@ class Installation:
         for one in self._tables:
             origin, first = self._first_dots[one.store.definition.id][:2]
             new_dots = zip(itertools.repeat(origin), itertools.count(first))
-            if not isinstance(one.store, DiskStore):
+            if not one.store.is_on_disk:
                 yield from self._install_in_memory(one, new_dots)
             elif one.writes:
-                yield from self._install_on_disk(one, one.store, new_dots)
+                yield from self._install_on_disk(one, disk_store(one.store), new_dots)
         self._publish()
 
     def _install_in_memory(self, one: Incoming, new_dots: Iterator[Dot]) -> Steps[None]:

@@ -9,7 +9,6 @@ from itertools import islice
 from time import sleep
 from typing import Any, Final, NamedTuple, TypeVar
 
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.causality import Causality
@@ -118,7 +117,7 @@ class KeyRanges:
 
 
 def _read_on_disk(store: TableStore, low: int | None, high: int | None) -> RangeRows | None:
-    return _with_dots(store, store.items_between(low, high)) if isinstance(store, DiskStore) else None
+    return None if (items := store.storage.items_between(low, high)) is None else _with_dots(store, items)
 
 
 def _ids_between(ids: Iterable[Any], low: int | None, high: int | None) -> list[Key]:

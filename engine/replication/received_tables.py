@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.advisory_work import size_estimator
-from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.mvcc.inverted_index import with_companions
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, rows_size_function
+from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.commits import Changes
@@ -43,7 +44,7 @@ class _ReceivedTable:
     """
 
     def __init__(self, table: Table, dictionary: Dictionary) -> None:
-        self.table, self.stand_in = table, TableStore(table, 0)
+        self.table, self.stand_in = table, new_table(table, 0)
         self.rows: dict[Key, Row] = {}
         self.size = 0
         self.staged: DiskStore | None = None
@@ -73,10 +74,10 @@ class _ReceivedTable:
         return self.staged
 
     def _empty_store(self, disk: Disk) -> DiskStore:
-        store, dictionary = DiskStore(self.table, 0, disk), self._dictionary
+        store, dictionary = new_table(self.table, 0, disk), self._dictionary
         indexes = {one.name: empty_index(store, one, dictionary) for one in with_companions(self.table, dictionary)}
         store.adopt_indexes({**store.indexes, **indexes})
-        return store
+        return disk_store(store)
 
     def drain(self, count: int) -> None:
         """Move rows of a staged table out of memory."""
@@ -157,21 +158,20 @@ class ReceivedTables:
 def replace_rows(database: "EngineState", store: TableStore, staged: DiskStore) -> None:
     """Give a table the rows of a staged store. The caller has the commit lock, and publishes the next version."""
     database.placement.move_now(store)
-    assert isinstance(store, DiskStore)
-    store.replace_contents(database.head[0] + 1, staged)
+    disk_store(store).replace_contents(database.head[0] + 1, staged)
     database.unpruned[store] = None
 
 
 def _fill(staged: DiskStore, rows: dict[Key, Row]) -> None:
     """Also review the rows (:mod:`exdbsql.engine.ddl.index_problems`), which saves the installation a scan."""
     staged.fill(rows)
-    for index in staged.functional_indexes:
+    for index in staged.table.functional_indexes:
         if index.is_constraint and index.has_conflicts(rows.values()):
             index.warn_of_conflicts()
 
 
 def _carry_reviews(staged: DiskStore, store: TableStore) -> None:
-    warnings = {index.name: index.warnings for index in staged.functional_indexes}
+    warnings = {index.name: index.warnings for index in staged.table.functional_indexes}
     for index in store.functional_indexes:
         index.is_reviewed = index.name in warnings
         index.warnings.update(warnings.get(index.name, ()))

@@ -8,13 +8,11 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import field
 
 from exdbsql.engine.builds.builder import Builder
-from exdbsql.engine.mvcc.borrowed_store import BorrowedStore
 from exdbsql.engine.mvcc.derived_rows import Rows, without_keys
-from exdbsql.engine.mvcc.disk import successors
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_index import with_companions
+from exdbsql.engine.mvcc.places import borrowed_table
 from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -128,7 +126,7 @@ class AlteredTable:
             return without_keys(rekeyed(origin, store, some, None), own)
 
         if isinstance(rows, dict):
-            store.load(convert(rows))
+            store.storage.load(convert(rows))
             self._build(filter(None, (store.primary, *store.indexes.values())))
             return
         indexes, store.indexes = store.indexes, {}
@@ -141,24 +139,17 @@ class AlteredTable:
 
     def borrow(self, table: Table, made: Dictionary, projection: Projection, lent: Mapping[str, Index | None]) -> None:
         """Make a private table that reads the committed rows, and the entries `lent` to its indexes by name."""
-        origin, snapshot = self.origin, self.snapshot
-        store = self.store = (
-            DiskStore(table, 0, origin.disk, sized=origin.size_of is not None)
-            if isinstance(origin, DiskStore)
-            else BorrowedStore(table, origin, snapshot, projection)
-        )
-        share_history(origin, store)
-        wanted = [*unique_definitions(table), *with_companions(table, made)]
-        store.indexes = {}
-        store.adopt_indexes({index.name: empty_index(store, index, made) for index in wanted})
-        formers = {store.indexes[name]: former for name, former in lent.items() if former is not None}
-        if isinstance(store, BorrowedStore):
-            for index, former in formers.items():
-                store.borrow_entries(index, former)
-        else:
-            successors.borrow(store, origin, snapshot, projection, formers)
+
+        def add_indexes(store: TableStore) -> dict[Index, Index]:
+            share_history(self.origin, store)
+            wanted = [*unique_definitions(table), *with_companions(table, made)]
+            store.indexes = {}
+            store.adopt_indexes({index.name: empty_index(store, index, made) for index in wanted})
+            return {store.indexes[name]: former for name, former in lent.items() if former is not None}
+
+        store = self.store = borrowed_table(table, self.origin, self.snapshot, projection, add_indexes)
         self.source, self._disposal = store.rows_at, None
-        self.unbuilt = [index for index in store.indexes.values() if index not in formers]
+        self.unbuilt = [index for name, index in store.indexes.items() if lent.get(name) is None]
 
     @in_own_context
     def _build(self, indexes: Iterable[Index]) -> None:

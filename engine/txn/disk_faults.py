@@ -88,8 +88,8 @@ def publish_around_damage(
     database.unreadable = damage.again()
     with halting(database):
         for store, writes in changes:
-            if isinstance(store, DiskStore) and store.kind is REPLICATED:
-                make_unreadable(store, version, damage)
+            if isinstance(store.storage, DiskStore) and store.kind is REPLICATED:
+                make_unreadable(store.storage, version, damage)
             else:
                 sound.append((store, writes))
         finish_publication(database, version, position, sound, dots)

@@ -17,7 +17,7 @@ from exdbsql.schema.base.preemption import yielding
 def read_whole(txn: View, index: Index, start: Bound, stop: Bound) -> Iterable[Any] | None:
     """Return the rows that `scan` reads, in any order, or None if the store does not list their keys."""
     store, snapshot = index.store, txn.snapshot
-    keys = store.list_keys(index, start, stop, snapshot)
+    keys = store.storage.list_keys(index, start, stop, snapshot)
     overlay = txn.by_table.get(store)
     if keys is None or (overlay is not None and overlay.is_spilled):
         return None

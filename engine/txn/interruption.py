@@ -53,7 +53,7 @@ def _finish(
         if type(writes) is SpilledWrites:
             apply_spilled(store, version, writes, is_repeated=True)
         else:
-            store.apply_again(version, writes)
+            store.storage.apply_again(version, writes)
     for store, made in dots:
         if store.distributed is not None:
             store.distributed.rebuild(made)

@@ -105,7 +105,7 @@ class Reads(View):
         """Like `columns`. Return None if the table cannot cache them. The caller then uses a `TableScan`."""
         self.record_scan(store)
         room = None if self._database.memory_limit is None else self._database.room_for_scans()
-        if room is not None and room < store.count() * _POINTER_BYTES and not store.has_cached_rows():
+        if room is not None and room < store.count() * _POINTER_BYTES and not store.storage.has_cached_rows():
             return None
         return self._lists(store, positions)
 
@@ -128,7 +128,7 @@ class Reads(View):
         """
         database = self._database
         room = None if database.memory_limit is None else database.room_for_scans()
-        found = [store.cached_integers(position, values, scale, room) for position, values, scale in lists]
+        found = [store.storage.cached_integers(position, values, scale, room) for position, values, scale in lists]
         made = [numbers for numbers in found if numbers is not None]
         return made if len(made) == len(found) else None
 
@@ -137,7 +137,7 @@ class Reads(View):
         database = self._database
         room = None if database.memory_limit is None else database.room_for_scans()
         overlay = self.by_table.get(store)
-        return store.cached_columns(self.snapshot, positions, None if overlay is None else overlay.writes, room)
+        return store.storage.cached_columns(self.snapshot, positions, None if overlay is None else overlay.writes, room)
 
     def items(self, store: TableStore) -> Collection[tuple[Key, Row]]:
         """All (key, row), in no particular order."""
@@ -247,7 +247,7 @@ class Reads(View):
                 and high_inclusive
                 and not with_keys
             ):
-                short = store.read_group(index, prefix, backwards, limit, self.snapshot, self.by_table)
+                short = store.storage.read_group(index, prefix, backwards, limit, self.snapshot, self.by_table)
                 if short is not None:
                     return short
                 if any_order and self._is_frequent(index, prefix):
@@ -272,7 +272,9 @@ class Reads(View):
         if backwards:
             start, stop = stop, start
         if not with_keys and limit and limit <= SHORT_RANGE:
-            short = store.read_short(index, ALL_GROUPS, start, stop, backwards, limit, self.snapshot, self.by_table)
+            short = store.storage.read_short(
+                index, ALL_GROUPS, start, stop, backwards, limit, self.snapshot, self.by_table
+            )
             if short is not None:
                 return short
         if limit and limit > FIRST_BATCH and store.is_on_disk and limit > store.batch_rows():
@@ -290,7 +292,7 @@ class Reads(View):
         """Whether a group is one column value of so many rows that a table scan finds them faster than the index."""
         if index.is_computed or len(prefix) > 1 or index.store.is_on_disk:
             return False
-        count = index.store.count_short(index, prefix[0], None, None, NEWEST, ()) or 0
+        count = index.store.storage.count_short(index, prefix[0], None, None, NEWEST, ()) or 0
         return count > _LARGE_BUCKET and count * _INDEX_ROW_COST > index.store.count()
 
     def range_items(

@@ -21,11 +21,11 @@ from exdbsql.engine.mvcc.computed_index import make_index
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.derived_rows import Convert, Rows, disk_of
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.store import place_on_disk
 from exdbsql.engine.mvcc.disk.value_check import ValueCheck
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_index import make_inverted_index, with_companions
+from exdbsql.engine.mvcc.places import new_table, place_on_disk
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import index_value_text
@@ -134,7 +134,7 @@ def rebuilt(
     Raises:
         IntegrityError: two rows would share a key or a unique value.
     """
-    store = TableStore(definition, version, sized=old.size_of is not None)
+    store = new_table(definition, version, sized=old.size_of is not None)
     builder, store.indexes = Builder(), {}
     fill_rekeyed(builder, old, store, rows, partial(rekeyed, old, store, change=change))
     store.rebuilt_at = version
@@ -159,9 +159,9 @@ def verify_rows(
     table: Table, rows: Rows, indexes: list[IndexDef], dictionary: Dictionary, builds: Builds, *, may_fail: bool = True
 ) -> None:
     """Raise the errors of `build_index` for fixed rows under any keys. `builds` receives the progress."""
-    store, disk = TableStore(table, 0), disk_of(rows)
+    store, disk = new_table(table, 0), disk_of(rows)
     if disk is None:
-        store.load(rows)
+        store.storage.load(rows)
         for definition in indexes:
             build_index(store, definition, dictionary, may_fail=may_fail, builder=Builder(builds))
     elif may_fail:  # Otherwise no index is a constraint.

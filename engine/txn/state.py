@@ -23,6 +23,7 @@ from exdbsql.engine.mvcc.disk.subjects import subject_of
 from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
 from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.row_counts import RowCountsByDatabase
 from exdbsql.engine.mvcc.row_ids import RowIds
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
@@ -132,7 +133,7 @@ class EngineState:
         self.row_counts = RowCountsByDatabase()
         self.in_force: Definitions | None = Definitions(self.dictionary, self.tables)
         self.tables_by_id = {
-            one.id: TableStore(one, 1, sized=memory_limit is not None) for one in SYSTEM_TABLES.values()
+            one.id: new_table(one, 1, sized=memory_limit is not None) for one in SYSTEM_TABLES.values()
         }
         self.name = ""
         self.links = ForeignKeyGraph(uses_casts=lambda: self.has_level_4())
@@ -337,9 +338,9 @@ class EngineState:
             if holders:
                 self.unpruned[store] = None
                 self._idle_snapshots.written_rows += len(writes)
-                store.keep_versions(len(writes), self.snapshots.all_open)
+                store.storage.keep_versions(len(writes), self.snapshots.all_open)
             else:  # every later snapshot sees this version
-                store.prune(None)
+                store.storage.prune(None)
             if self.is_debug:
                 store.check()
         if self.unpruned:
@@ -388,7 +389,7 @@ class EngineState:
     @property
     def scan_bytes(self) -> int:
         """The estimated size of the scan caches."""
-        return sum(store.cache_size() for store in list(self.tables.values()))
+        return sum(store.storage.cache_size() for store in list(self.tables.values()))
 
     def room_for_scans(self) -> int:
         """Return the bytes still available to scan caches. Requires a memory limit."""
@@ -399,7 +400,7 @@ class EngineState:
     def forget_scans(self) -> None:
         """Evict all scan caches."""
         for store in list(self.tables.values()):
-            store.drop_caches()
+            store.storage.drop_caches()
 
     def prune(self) -> None:
         """Remove row versions that no snapshot needs, or leave that to a commit in progress."""
@@ -436,16 +437,16 @@ class EngineState:
         floor = self.snapshots.oldest_floor() if self.snapshots.holders else None
         kept: dict[TableStore, None] = {}
         for store in self.unpruned:
-            if not store.prune(floor):
+            if not store.storage.prune(floor):
                 kept[store] = None
         self.unpruned = kept
 
     def convert_some(self, store: TableStore, least: int = 0) -> None:
         """Rewrite some rows of a table in `converting`, and move it to the end. The caller holds the commit lock."""
         earlier = store.disposals()[0]
-        self.memory_used += store.convert_some(least)
+        self.memory_used += store.storage.convert_some(least)
         del self.converting[store]
-        if store.is_converting:
+        if store.storage.is_converting:
             self.converting[store] = None
         else:
             self.on_discarded({earlier: footprint_of([store]).get(store.disposals()[0], 0)})

@@ -285,7 +285,7 @@ class Transaction(Reads):
 
     def can_read(self, store: TableStore) -> bool:
         """Whether a table has the rows of the snapshot."""
-        return store.rebuilt_at <= self.snapshot or store.serves(self.snapshot, self._database.commit_lock)
+        return store.rebuilt_at <= self.snapshot or store.storage.serves(self.snapshot, self._database.commit_lock)
 
     def end_statement(self) -> None:
         """Wait for the statement's remaining locks, and check its size.

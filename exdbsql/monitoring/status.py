@@ -16,7 +16,6 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.mvcc.disk.row_cache import cache_of
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.monitoring.query_text import HIDDEN
@@ -223,10 +222,8 @@ def _unshipped(engine: Engine, node: ClusterNode) -> dict[tuple[str, int], int]:
 
 
 def _disk_bytes(store: TableStore) -> int | None:
-    if not isinstance(store, DiskStore):
-        return 0
     try:
-        return sum(map(store.stored_bytes, {None, store.primary, *store.indexes.values()}))
+        return sum(map(store.storage.stored_bytes, {None, store.primary, *store.indexes.values()}))
     except DiskError:  # The status must work while a file is damaged.
         return None
 

@@ -19,10 +19,11 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.definition_changes import checked_indexes
 from exdbsql.engine.ddl.node_local_rows import another_origin, is_recorded, successors
 from exdbsql.engine.mvcc.batches import CACHED_ROWS, batches_of
-from exdbsql.engine.mvcc.disk.copies import frozen_copy, row_batches
+from exdbsql.engine.mvcc.disk.copies import row_batches
 from exdbsql.engine.mvcc.disk.dots import move_dots
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disk.store import staged_like
+from exdbsql.engine.mvcc.places import frozen_copy
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dots, KeyDots

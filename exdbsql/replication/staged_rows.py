@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
@@ -154,7 +155,7 @@ class IncomingRows:
         if table_id not in self._writes:
             if (table := self._dictionary.table_by_id(table_id)) is None:
                 raise ProtocolError(f"a staged commit has rows of a table {table_id} that its dictionary lacks")
-            store = TableStore(table, 0)
+            store = new_table(table, 0)
             if self._engine.placement.allows_disk(table):
                 indexed = rebuilt(store, table, self._dictionary, {}, 0)
                 self._writes[table_id] = SpilledWrites(self._engine.disk, indexed)

@@ -1,11 +1,11 @@
 """Builds the entries of an index."""
 
 from collections.abc import Callable, Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
+from exdbsql.engine.mvcc.builds.build import Delta, Source
+from exdbsql.engine.mvcc.builds.entries_build import EntriesBuild
 from exdbsql.engine.mvcc.builds.slices import sort_in_steps, time_slices, untracked_list
-from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.exclusion_index import SearchedEntries
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
@@ -16,58 +16,23 @@ from exdbsql.engine.mvcc.versions import Chain, Key, Row, row_before
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
 
-
-class EntriesBuild(Build):
-    """What the builds of an index in memory and on disk have in common.
-
-    Args:
-        source: the rows.
-        index: supplies the values and their order. It is not changed.
-        duplicate: returns the error for a value that several rows have in a unique index, or for a pair of values
-            that an EXCLUDE constraint forbids. None accepts them.
-        may_fail: whether an expression that fails for a row is an error. Otherwise the row stays outside.
-            A functional index then also accepts duplicates.
-    """
-
-    def __init__(
-        self, source: Source, index: Index, duplicate: Callable[[Any], Error] | None, *, may_fail: bool
-    ) -> None:
-        super().__init__(source)
-        self._index = index
-        self._duplicate = duplicate
-        self._may_fail = may_fail
-
-    def continues_as(self, fresh: Build) -> bool:
-        """A build that has verified its rows can stand for one that need not."""
-        assert isinstance(fresh, EntriesBuild)
-        if fresh._may_fail and not self._may_fail and self._index.is_computed:
-            return False
-        self._may_fail = fresh._may_fail
-        return True
-
-    def hand_over(self, index: Index) -> None:
-        """Tell an index with the same definition that its expression has failed. A subclass adds the entries."""
-        if isinstance(index, ComputedIndex) and isinstance(self._index, ComputedIndex) and self._index.failure:
-            index.failure, index.is_usable = self._index.failure, False
-            index.warnings = self._index.warnings
-            index.warn_of_failure()
-
-    def _refuse(self, value: Any) -> None:
-        index = self._index
-        if self._duplicate is None:
-            return
-        if self._may_fail or not (isinstance(index, ComputedIndex) and index.is_functional):
-            raise self._duplicate(value)
-        index.warn_of_conflicts()
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 
 class IndexBuild(EntriesBuild):
     """The entries of an index in memory, and the former values that older snapshots of a live table need."""
 
     def __init__(
-        self, source: Source, index: Index, duplicate: Callable[[Any], Error] | None, *, may_fail: bool
+        self,
+        store: "MemoryStore",
+        index: Index,
+        source: Source,
+        duplicate: Callable[[Any], Error] | None,
+        may_fail: bool,
     ) -> None:
         super().__init__(source, index, duplicate, may_fail=may_fail)
+        self._store = store
         self.entries = index.new_entries(is_ordered=False)
         self.gone: Gone = {}
         self._is_only_ordered = index.is_primary and index.width == 1  # the rows are its hash part
@@ -158,11 +123,11 @@ class IndexBuild(EntriesBuild):
 
     def _history(self, keys: list[Key] | None) -> Steps[None]:
         """Capture the version chains of these keys, or of all, and return the steps that note their values."""
-        store, since = self._index.store, self._noted_version
-        if store is not self.source:
+        store, since = self._store, self._noted_version
+        if store.table is not self.source:
             return self._note_former_values([], [], since)
-        if store.distributed is None:  # otherwise an exchange may have written under a future version
-            self._noted_version = store.changed_at
+        if store.table.distributed is None:  # otherwise an exchange may have written under a future version
+            self._noted_version = store.table.changed_at
         if keys is None:
             return self._note_former_values(
                 untracked_list(store._chains), untracked_list(store._chains.values()), since

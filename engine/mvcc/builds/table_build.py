@@ -101,7 +101,7 @@ class TableBuild(RowsBuild):
 
     def hand_over(self, store: Any) -> None:
         """Give the rows to a table."""
-        store._adopt_rows(self._rows, self.size, self.disposal)
+        store.storage._adopt_rows(self._rows, self.size, self.disposal)
 
     def _first_pass(self) -> Steps[None]:
         return self._add(self._listed_rows())

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, cast
 
 from exdbsql.engine.mvcc.builds.build import Delta, Source
-from exdbsql.engine.mvcc.builds.index_build import EntriesBuild
+from exdbsql.engine.mvcc.builds.entries_build import EntriesBuild
 from exdbsql.engine.mvcc.builds.slices import row_slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion, RowsBuild
 from exdbsql.engine.mvcc.derived_rows import Rows
@@ -18,6 +18,7 @@ from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.disk.value_check import ValueCheck
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.storage import NEWEST
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
@@ -31,7 +32,7 @@ class DiskTableBuild(RowsBuild):
 
     def __init__(self, store: "DiskStore", source: Source, conversion: Conversion) -> None:
         super().__init__(source, conversion)
-        self._contents = Contents(store, store.disk)
+        self._contents = Contents(store.table, store.disk)
 
     def rows_at(self) -> Rows:
         """See `Source`."""
@@ -40,9 +41,9 @@ class DiskTableBuild(RowsBuild):
     def _followed(self) -> Any:
         return self._contents
 
-    def hand_over(self, store: "DiskStore") -> None:
+    def hand_over(self, table: TableStore) -> None:
         """Give the rows to a table. The tables of a rehearsal and of the commit share no set of indexes."""
-        store._adopt_contents(self._contents._copy(self._contents.rows, {}))
+        cast("DiskStore", table.storage)._adopt_contents(self._contents._copy(self._contents.rows, {}))
 
     def _first_pass(self) -> Steps[None]:
         rows = self.source.rows_at()
@@ -79,7 +80,7 @@ class DiskIndexBuild(EntriesBuild):
     def hand_over(self, index: Index) -> None:
         """Give the result to an index. A live table gets nothing from a rehearsal, which holds no lock."""
         if self._journal is None or index.store is not self.source:
-            cast("DiskStore", index.store)._contents.spaces[index] = self._space
+            cast("DiskStore", index.store.storage)._contents.spaces[index] = self._space
         super().hand_over(index)
 
     def _first_pass(self) -> Steps[None]:

@@ -16,7 +16,7 @@ from operator import countOf
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.layouts import FIRST_TAG
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.store import DiskStore, staged_like
+from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store, staged_like
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
@@ -38,15 +38,15 @@ def apply_spilled(store: TableStore, version: int, writes: SpilledWrites, *, is_
         for _ in apply_steps(store, version, writes):
             pass
     elif is_repeated:
-        store.apply_again(version, dict(writes.items()))
+        store.storage.apply_again(version, dict(writes.items()))
     else:
         return store.apply(store, version, dict(writes.items()))
     return 0
 
 
-def apply_steps(store: TableStore, version: int, writes: SpilledWrites) -> Iterator[None]:
+def apply_steps(table: TableStore, version: int, writes: SpilledWrites) -> Iterator[None]:
     """Change the table in bounded steps. It must be on disk, and no other commit may change it meanwhile."""
-    assert isinstance(store, DiskStore)
+    store = disk_store(table)
     if writes.progress is None:
         yield from _plan(store, writes)
     progress = writes.progress
@@ -61,23 +61,23 @@ def apply_steps(store: TableStore, version: int, writes: SpilledWrites) -> Itera
             progress.has_begun = True
         yield from _copy(store, writes) if progress.copies_bytes else _fill(store, writes)
         store._contents.versions.count = progress.count
-        store._journals.abandon()  # A build may have begun between two steps.
+        store.table._journals.abandon()  # A build may have begun between two steps.
     progress.is_done, progress.replacement = True, None
     writes.drop_entries()
 
 
 def _plan(store: DiskStore, writes: SpilledWrites) -> Iterator[None]:
-    indexes = store.secondary_indexes()
-    fits = writes.has_form_of(store) and not store.exclusions
+    indexes = store.table.secondary_indexes()
+    fits = writes.has_form_of(store.table) and not store.table.exclusions
     fits = fits and not any(writes.entries(index).has_failed for index in indexes)
     if not store.count():
-        staged = staged_like(store, writes.disk)
+        staged = staged_like(store.table, writes.disk)
         if fits:
             _hand_over(writes, staged)
         else:
             yield from map(staged.fill, writes.batches())
         writes.progress = Progress(writes.row_count, fits, staged)
-        store.counts.inserted += writes.row_count
+        store.table.counts.inserted += writes.row_count
         return
     target, found = store._contents.rows, [0, 0]
     for at, space in enumerate((writes.rows, writes.deleted)):
@@ -87,15 +87,15 @@ def _plan(store: DiskStore, writes: SpilledWrites) -> Iterator[None]:
                 found[at] += len(stored_keys) - countOf(map(target.get, stored_keys), None)
                 yield
     replaced = sum(found)
-    store.counts.note(writes.row_count, found[1], writes.row_count - replaced)
+    store.table.counts.note(writes.row_count, found[1], writes.row_count - replaced)
     fits = fits and store._contents.layouts.tag_of(writes.codec) is not None
     writes.progress = Progress(store.count() + writes.row_count - replaced, fits and not replaced)
 
 
 def _hand_over(writes: SpilledWrites, staged: DiskStore) -> None:
     writes.thaw()
-    contents = Contents(staged, writes.disk, writes.rows.fork())
-    contents.spaces.update({index: writes.entries(index).space.fork() for index in staged.secondary_indexes()})
+    contents = Contents(staged.table, writes.disk, writes.rows.fork())
+    contents.spaces.update({index: writes.entries(index).space.fork() for index in staged.table.secondary_indexes()})
     contents.versions.count, contents.row_bytes, contents.sample = writes.row_count, writes.size, writes.sample
     staged._contents = contents
 
@@ -117,7 +117,7 @@ def _copy(store: DiskStore, writes: SpilledWrites) -> Iterator[None]:
         contents.rows.write(zip(stored_keys, tagged, strict=True))
         contents.sample.add(stored_keys)
         yield
-    for index in store.secondary_indexes():
+    for index in store.table.secondary_indexes():
         for batch in writes.entries(index).space.batches():
             contents.space_of(index).write(zip(*batch, strict=True))
             yield

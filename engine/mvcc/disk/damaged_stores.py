@@ -36,14 +36,14 @@ class _UnknownCount(OldVersions):
 def make_unreadable(store: DiskStore, version: int, error: DiskError) -> None:
     """Let reads from `version` on raise `error`, until the contents are replaced. Older snapshots are unaffected."""
     space = cast(KeySpace, _UnreadableSpace(error))
-    contents = store._contents._copy(space, dict.fromkeys(store.secondary_indexes(), space))
+    contents = store._contents._copy(space, dict.fromkeys(store.table.secondary_indexes(), space))
     contents.versions = _UnknownCount(store.count(), error)
-    store._journals.abandon()
+    store.table._journals.abandon()
     store._begin_generation(version, contents)
 
 
 def _spaces(store: DiskStore) -> list[KeySpace]:
-    dots = [store.distributed._space.space] if isinstance(store.distributed, DiskDots) else []
+    dots = [store.table.distributed._space.space] if isinstance(store.table.distributed, DiskDots) else []
     return [store._contents.rows, *store._contents.spaces.values(), *dots]
 
 
@@ -76,16 +76,16 @@ class ReadableCopy:
     """
 
     def __init__(self, store: DiskStore, origin: int) -> None:
-        self.staged, self.has_lost_dots = staged_like(store, store.disk), False
+        self.staged, self.has_lost_dots = staged_like(store.table, store.disk), False
         self._store, self._origin, self._counter = store, origin, 0
         self._dots = DotSpace(store.disk.new_space())
         lost: _Ranges = []
         for _, datas in store._contents.rows.readable_batches(lost):
             self.staged.fill(dict(map(store._contents.layouts.decode, datas)))
-        if isinstance(store.distributed, DiskDots):
-            for batch in self._readable_dots(store.distributed._space, lost):
+        if isinstance(store.table.distributed, DiskDots):
+            for batch in self._readable_dots(store.table.distributed._space, lost):
                 self._dots.write([key for key, _ in batch], [dot for _, dot in batch])
-            self.has_lost_dots = len(self._dots) - self._counter < len(store.distributed._space)
+            self.has_lost_dots = len(self._dots) - self._counter < len(store.table.distributed._space)
 
     def _readable_dots(self, old: DotSpace, lost_rows: _Ranges) -> Iterator[KeyDots]:
         lost_dots: _Ranges = []
@@ -101,7 +101,7 @@ class ReadableCopy:
     def _may_be_lost(self, key: Key, lost: _Ranges) -> bool:
         at = self._store._contents.encode(key)
         is_covered = any(start <= at and (stop is None or at < stop) for start, stop in lost)
-        return is_covered and self.staged.newest(key) is None
+        return is_covered and self.staged.table.newest(key) is None
 
     def _dot_of(self, old: DotSpace, key: Key) -> Dot:
         try:
@@ -114,6 +114,6 @@ class ReadableCopy:
 
     def install_dots(self) -> None:
         """Give the table the copied dots."""
-        if isinstance(dots := self._store.distributed, DiskDots):
+        if isinstance(dots := self._store.table.distributed, DiskDots):
             vector = dots.vector | ({self._origin: self._counter} if self._counter else {})
             open_dots(dots, self._store.disk, [self._dots.space.number, self._dots.spans(), vector, {}])

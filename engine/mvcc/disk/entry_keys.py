@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.inverted_index import InvertedIndex
 from exdbsql.engine.mvcc.keys import TOP
-from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.sorted_set import Bound, Resumption
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.types.key_encoding import encode_key
 
@@ -51,17 +51,6 @@ def entry_keys(index: Index, stored_key: bytes, row: Row, value_of: Callable[[Ro
         return postings(index, value, stored_key)
     entry = encode_value(index, value) + stored_key
     return (entry, *conflict_entries(index, value, stored_key)) if isinstance(index, ExclusionIndex) else (entry,)
-
-
-class Resumption(tuple[Any, bool]):
-    """A bound among the rows of one value. As a `Bound`, it includes that whole value.
-
-    Attributes:
-        read_range: continues the read on disk, if the table has moved to memory meanwhile.
-    """
-
-    position: bytes
-    read_range: Callable[..., tuple[list[Any], Bound]]
 
 
 def encode_bounds(index: Index, start: Bound, stop: Bound) -> tuple[bytes, bytes]:

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any, Final
 from weakref import ref
 
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
-from exdbsql.engine.mvcc.disk.entry_keys import END, NULL_HIGH, Resumption, encode_bounds, encode_value
+from exdbsql.engine.mvcc.disk.entry_keys import END, NULL_HIGH, encode_bounds, encode_value
 from exdbsql.engine.mvcc.disk.ranges import Stretch, beyond, stretches
 from exdbsql.engine.mvcc.entries import keys_of_bucket
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.sorted_set import Bound, Resumption
 from exdbsql.engine.mvcc.storage import NEWEST, View
 from exdbsql.engine.mvcc.versions import Key
 
@@ -57,13 +57,14 @@ def may_contain(store: "DiskStore", index: Index, values: Collection[Any], snaps
         )
     space = contents.space_of(index)
     return (
-        any(space.read_cached(*bounds_of(index, value), False, 1)[0] for value in values) or store.changed_at > snapshot
+        any(space.read_cached(*bounds_of(index, value), False, 1)[0] for value in values)
+        or store.table.changed_at > snapshot
     )
 
 
 def seek(store: "DiskStore", view: View, index: Index, value: Any, with_keys: bool) -> Iterator[Any] | list[Any]:
     """See `Storage.seek`. Few rows come as a list, and many are read on demand."""
-    overlay = view.by_table.get(store)
+    overlay = view.by_table.get(store.table)
     parts = _committed(store, view, index, bounds_of(index, value), False, FIRST_BATCH)
     result, first = _items if with_keys else _rows, next(parts)
     own: list[Any] = []
@@ -99,7 +100,7 @@ def read_range(
         if len(found) >= size:
             del found[size:]
             break
-    if (overlay := view.by_table.get(store)) is not None:
+    if (overlay := view.by_table.get(store.table)) is not None:
         own = _own(overlay, index, near, far, reverse, size + 1)
         found += [one for one in own if bounds[0] <= one[0] < bounds[1]]
         found.sort(key=_position, reverse=reverse)
@@ -107,7 +108,7 @@ def read_range(
     rest = None
     if len(found) >= size and not last:
         rest = Resumption((index.entry_of(found[-1][2]), reverse))
-        rest.position, rest.read_range = beyond(found[-1][0], reverse), read_range
+        rest.position, rest.read_range = beyond(found[-1][0], reverse), store.read_range
     return list(map(_item if with_keys else _row, found)), rest
 
 
@@ -123,7 +124,7 @@ def _committed(
     store: "DiskStore", view: View, index: Index, bounds: tuple[bytes, bytes], reverse: bool, size: int
 ) -> Iterator[Stretch]:
     """Iterate over the rows of the snapshot that the reader has not written."""
-    snapshot, overlay = view.snapshot, view.by_table.get(store)
+    snapshot, overlay = view.snapshot, view.by_table.get(store.table)
     if overlay is None:
         return stretches(store._contents.at(snapshot), index, snapshot, bounds, size, reverse)
     return _unwritten(store, snapshot, overlay, index, bounds, reverse, size)
@@ -140,7 +141,7 @@ def _unwritten(
 ) -> Iterator[Stretch]:
     """`Overlay.skips` remembers where the written rows at the start of the range end."""
     skips = overlay.skips if overlay.indexed else {}
-    origin = (index, bounds, reverse, min(store.changed_at, snapshot))
+    origin = (index, bounds, reverse, min(store.table.changed_at, snapshot))
     bounds, is_at_start = skips.get(origin, bounds), True
     for entries, keys, rows, rest in stretches(store._contents.at(snapshot), index, snapshot, bounds, size, reverse):
         kept = [key not in overlay.writes for key in keys]
@@ -151,7 +152,7 @@ def _unwritten(
 
 
 class Buckets:
-    """Answers the templates of :mod:`exdbsql.engine.mvcc.shortcuts`, which read the hash part of an index."""
+    """Answers the templates of :mod:`exdbsql.engine.mvcc.table`, which read the hash part of an index."""
 
     __slots__ = ("_index",)
 

@@ -44,8 +44,8 @@ class OldSnapshots:
         self._reviewed.append(version)
         due = []
         with suppress(DiskError):  # The versions stay, and the next write reports it.
-            for store in stores:
-                if isinstance(store, DiskStore) and not store.dropped:
+            for table in stores:
+                if isinstance(store := table.storage, DiskStore) and not table.dropped:
                     drop_unread(contents := store._contents, readers)
                     floor = readers.floor_from(contents.begin)
                     if floor < min(self._reviewed[0], contents.versions.latest) and contents.versions.chains:

@@ -32,7 +32,7 @@ def read_short(
     own: Any,
 ) -> list[Row] | None:
     """See `Shortcuts.read_short`."""
-    if store in own:
+    if store.table in own:
         return None
     bounds = _bounds(index, prefix, far, near) if reverse else _bounds(index, prefix, near, far)
     return _first_rows(store, index, bounds, reverse, limit, snapshot)
@@ -43,7 +43,7 @@ def read_group(
 ) -> list[Row] | None:
     """See `Shortcuts.read_group`."""
     size = FIRST_BATCH if limit is None else limit
-    if store in own or size > SHORT_RANGE:
+    if store.table in own or size > SHORT_RANGE:
         return None
     found = _first_rows(store, index, bounds_of(index, values), reverse, size, snapshot)
     return found if limit or found is None or len(found) < size else None
@@ -51,7 +51,7 @@ def read_group(
 
 def seek_short(store: "DiskStore", index: Index, value: Any, limit: int, snapshot: int, own: Any) -> list[Row] | None:
     """See `Shortcuts.seek_short`."""
-    return None if store in own else _first_rows(store, index, bounds_of(index, value), False, limit, snapshot)
+    return None if store.table in own else _first_rows(store, index, bounds_of(index, value), False, limit, snapshot)
 
 
 def count_short(
@@ -59,20 +59,20 @@ def count_short(
 ) -> int | None:
     """See `Shortcuts.count_short`."""
     contents = store._contents
-    if store in own or store.changed_at > snapshot or contents.versions.latest > snapshot:
+    if store.table in own or store.table.changed_at > snapshot or contents.versions.latest > snapshot:
         return None
     batch = contents.space_of(index).read_cached(*_bounds(index, prefix, start, stop), False, _MOST_COUNTED)
-    return len(batch[0]) if is_last(batch, _MOST_COUNTED) and store.changed_at <= snapshot else None
+    return len(batch[0]) if is_last(batch, _MOST_COUNTED) and store.table.changed_at <= snapshot else None
 
 
 def _first_rows(
     store: "DiskStore", index: Index, bounds: tuple[bytes, bytes], reverse: bool, limit: int, snapshot: int
 ) -> list[Row] | None:
     contents = store._contents
-    if store.changed_at > snapshot or limit < 1:
+    if store.table.changed_at > snapshot or limit < 1:
         return None
     _, _, rows, rest = read_stretch(contents, index, snapshot, bounds, limit, reverse)
-    return rows if (rest is None or len(rows) == limit) and store.changed_at <= snapshot else None
+    return rows if (rest is None or len(rows) == limit) and store.table.changed_at <= snapshot else None
 
 
 def _bounds(index: Index, prefix: Any, start: Bound, stop: Bound) -> tuple[bytes, bytes]:

@@ -1,14 +1,10 @@
-"""The storage interface for a table on disk.
-
-Transactions and plans refer to a table by its store, so a move keeps the object and changes its class (:mod:`.moves`).
-`DiskStore` therefore has the slots of `TableStore`. It inherits what concerns the definition, and replaces all that
-touches rows.
-"""
+"""The storage interface for a table on disk."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from copy import copy
+from functools import partial
 from itertools import islice, repeat
-from typing import Any, ClassVar, cast
+from typing import Any
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
@@ -34,51 +30,48 @@ from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.disk.ranges import stretches
 from exdbsql.engine.mvcc.disposal import Disposal, Footprint
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.history import forget_predecessors
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.journal import Journal
 from exdbsql.engine.mvcc.memory import ROW_BYTES
-from exdbsql.engine.mvcc.shortcuts import Shortcuts
-from exdbsql.engine.mvcc.storage import NEWEST, PLACES, Inheritance, Select, Writes
+from exdbsql.engine.mvcc.storage import NEWEST, Inheritance, Select, Storage, Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row, row_at
 from exdbsql.schema.base.allocator import release_when_quiet
 from exdbsql.schema.errors import Error, InternalError
-from exdbsql.schema.model.table import Table
 
 
-class DiskStore(TableStore):
-    """One table and its store on disk. Its `size` is 0, because its rows do not count against the memory limit."""
+class DiskStore(Storage):
+    """The rows and index entries of one table on disk. They do not count against the memory limit.
 
-    __slots__ = ()
+    Attributes:
+        _contents: the newest generation.
+        _moved_at: the version of the move from memory, until the index entries there are freed.
+    """
 
-    is_on_disk: ClassVar[bool] = True
-    _contents: Contents
+    __slots__ = ("_contents", "_disposal", "_moved_at", "_predecessor", "disk", "table")
 
-    def __init__(self, definition: Table, version: int, disk: Disk, *, sized: bool = False) -> None:
-        super().__init__(definition, version, sized=sized)
-        self._adopt_contents(Contents(self, disk))
-        move_dots(self.distributed, disk)
+    disk: Disk
+
+    def __init__(self, table: TableStore, disk: Disk, contents: Contents | None = None) -> None:
+        self.table, self.disk, self._contents = table, disk, contents or Contents(table, disk)
+        self._disposal = Disposal({})
+        self._moved_at: int | None = None
+        self._predecessor: DiskStore | None = None
+
+    def beside(self, table: TableStore) -> "DiskStore":
+        return DiskStore(table, self.disk)
+
+    def attach(self) -> None:
+        self._adopt_contents(self._contents)
 
     def _adopt_contents(self, contents: Contents) -> None:
         """Read and write these contents from now on. The call may be repeated after an interrupt."""
-        indexes = self.secondary_indexes()
+        indexes = self.table.secondary_indexes()
         for index in indexes:
             contents.space_of(index)
-        self._contents, self.__class__ = contents, DiskStore
-        self.newest, self.apply = contents.get, DiskStore._apply
+        self._contents, self.table.newest, self.table.apply = contents, contents.get, self._apply
         for index in indexes:
             index.bucket_of = index_reads.Buckets(index).get
-        PLACES.epoch = object()
-
-    def adopt_indexes(self, indexes: Mapping[str, Index]) -> None:
-        super().adopt_indexes(indexes)
-        self._adopt_contents(self._contents)
-
-    @property
-    def disk(self) -> Disk:
-        """Where the rows are."""
-        return self._contents.disk
 
     # Reads
 
@@ -92,17 +85,10 @@ class DiskStore(TableStore):
     distinct = estimates.distinct
     sample = estimates.sample
     stored_bytes = estimates.stored_bytes
-    scan_short = Shortcuts.scan_short
-    first_keys = Shortcuts.first_keys
     read_short = short_reads.read_short
     read_group = short_reads.read_group
     seek_short = short_reads.seek_short
     count_short = short_reads.count_short
-    list_keys = Shortcuts.list_keys
-    cached_columns = Shortcuts.cached_columns
-    cached_integers = Shortcuts.cached_integers
-    cached = Shortcuts.cached
-    has_cached_rows = Shortcuts.has_cached_rows
 
     def get(self, key: Key, snapshot: int) -> Row | None:
         contents = self._contents.at(snapshot)
@@ -134,24 +120,26 @@ class DiskStore(TableStore):
         return conflicts.conflicting(self._contents, index, value)
 
     def has_bulk_change_after(self, snapshot: int) -> bool:
-        """Whether a large commit or a replacement of all rows has followed a snapshot."""
         return generations.has_bulk_change_after(self._contents, snapshot)
 
     def is_frozen_at(self, snapshot: int) -> bool:
         return snapshot < self._contents.begin
 
     def items_between(self, low: Key | None, high: Key | None) -> Iterator[tuple[Key, Row]]:
-        """Yield the newest keys and rows from `low` to before `high`, in key order. None is no bound."""
         contents = self._contents
         bounds = b"" if low is None else contents.encode(low), END if high is None else contents.encode(high)
         for one in stretches(contents, None, NEWEST, bounds, FIRST_BATCH):
             yield from zip(one.keys, one.rows, strict=True)
 
+    def highest_keys(self) -> Iterable[Key]:
+        """Integers follow tuples in the stored order."""
+        return self._contents.layouts.decode_many(self._contents.rows.read(reverse=True, count=1)[1])[0]
+
     def changed_since(self, key: Key, snapshot: int) -> bool:
         return bool(self.changed_keys(snapshot, (key,)))
 
     def changed_keys(self, snapshot: int, among: Collection[Key] | None = None) -> list[Key]:
-        return [] if self.changed_at <= snapshot else generations.changed_keys(self._contents, snapshot, among)
+        return [] if self.table.changed_at <= snapshot else generations.changed_keys(self._contents, snapshot, among)
 
     def count(self) -> int:
         return self._contents.versions.count
@@ -160,7 +148,6 @@ class DiskStore(TableStore):
         return self._contents.batch_rows
 
     def count_at(self, snapshot: int) -> int:
-        """Return the number of rows at a snapshot."""
         return self._contents.at(snapshot).versions.count_at(snapshot)
 
     def version_count(self) -> int:
@@ -174,21 +161,21 @@ class DiskStore(TableStore):
 
     # Commits
 
-    def _apply(self, version: int, writes: Writes, is_repeated: bool = False) -> int:
-        self.changed_at = version
-        self._journals.note(writes)
-        self._contents.commit(version, writes, self.secondary_indexes(), self.counts, is_repeated=is_repeated)
+    def _apply(self, table: TableStore, version: int, writes: Writes, is_repeated: bool = False) -> int:
+        table.changed_at = version
+        table._journals.note(writes)
+        self._contents.commit(version, writes, table.secondary_indexes(), table.counts, is_repeated=is_repeated)
         return 0
 
     def apply_again(self, version: int, writes: Writes) -> None:
-        self._apply(version, writes, True)
+        self._apply(self.table, version, writes, True)
 
     def _followed(self) -> Any:
         return self._contents
 
     def _new_journal(self) -> Journal:
         """The journal has missed a bulk change if its `rows` are no longer the store's contents."""
-        return self._journals.new(self._followed())
+        return self.table._journals.new(self._followed())
 
     def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
         self._contents.versions.thin(open_snapshots)
@@ -199,22 +186,20 @@ class DiskStore(TableStore):
         if contents.has_past:
             contents.past = [one for one in contents.past if floor is not None and one.end > floor]
             contents.changes = [one for one in contents.changes if floor is not None and one.latest > floor]
-            forget_predecessors(self, NEWEST if floor is None else floor)
-        if self.moves:
-            self.moves = [one for one in self.moves if floor is not None and one[0] > floor]
+            self._forget_predecessors(NEWEST if floor is None else floor)
+        if self.table.moves:
+            self.table.moves = [one for one in self.table.moves if floor is not None and one[0] > floor]
         if self._moved_at is not None and (floor is None or floor > self._moved_at):
             self._release_memory()
-        return contents.versions.prune(floor) and not (contents.has_past or self.moves) and self._moved_at is None
+        return contents.versions.prune(floor) and not (contents.has_past or self.table.moves) and self._moved_at is None
 
     def _release_memory(self) -> None:
-        """Drop the containers that reads from before the move may have used."""
-        self.arm_disposals()
-        self._rows, self._chains, self._scans, self._scan_changes, self._recent = {}, {}, None, [], ()
-        self._disposal = Disposal(self._rows)
-        for index in self._all_indexes():
+        """Drop the index entries that reads from before the move may have used."""
+        self.table.arm_disposals()
+        for index in self.table._all_indexes():
             index.adopt(index.new_entries(is_ordered=True))
             index._gone = {}
-        self.sharing.clear()
+        self.table.sharing.clear()
         self._moved_at = None
         release_when_quiet()
 
@@ -231,23 +216,15 @@ class DiskStore(TableStore):
     ) -> Build:
         return DiskIndexBuild(self, index, source, duplicate, may_fail)
 
-    def inherit(self, old: TableStore, without: Collection[Key]) -> Inheritance:
-        self.inheritance = successors.DiskTakeover(self, old, without)
-        return self.inheritance
-
-    @property
-    def is_converting(self) -> bool:
-        return False
-
-    def convert_some(self, least: int = 0) -> int:
-        return 0
+    def inherit(self, old: "DiskStore", without: Collection[Key]) -> Inheritance:
+        return successors.DiskTakeover(self, old, without)
 
     # Bulk changes
 
     def fill(self, writes: Writes) -> None:
         """Write rows and their index entries without versions: to a store that no reader knows, or after `begin_bulk`."""
-        self._contents.fill(writes, self.secondary_indexes())
-        self._journals.abandon()
+        self._contents.fill(writes, self.table.secondary_indexes())
+        self.table._journals.abandon()
 
     def load(self, rows: Mapping[Key, Row]) -> None:
         rest = iter(rows.items())
@@ -265,8 +242,8 @@ class DiskStore(TableStore):
     def replace_contents(self, version: int, staged: "DiskStore") -> None:
         """Replace all rows by those of a store with the same definition, which the caller gives up."""
         contents = staged._contents
-        for name, index in self.indexes.items():
-            if (other := staged.indexes.get(name)) is not None and _is_alike(index, other):
+        for name, index in self.table.indexes.items():
+            if (other := staged.table.indexes.get(name)) is not None and _is_alike(index, other):
                 contents.spaces[index] = contents.space_of(other)
         self._begin_generation(version, contents)
 
@@ -277,8 +254,8 @@ class DiskStore(TableStore):
         def switch() -> None:
             contents = ended.fork() if self._contents is ended else self._contents
             contents.lineage = ended.lineage
-            self._begin_generation(self.changed_at, contents, ())
-            self._journals.redirect(ended, contents)
+            self._begin_generation(self.table.changed_at, contents, ())
+            self.table._journals.redirect(ended, contents)
 
         try:
             switch()
@@ -289,7 +266,7 @@ class DiskStore(TableStore):
 
     def _begin_generation(self, version: int, contents: Contents, keys: Collection[Key] | None = None) -> None:
         """`keys` are those that `version` changes without row versions, or None if they are unknown."""
-        self.changed_at, ended = version, self._contents
+        self.table.changed_at, ended = version, self._contents
         if contents is not ended:
             # The copy has no past of its own, so that pruning frees each generation.
             frozen = copy(ended)
@@ -300,17 +277,17 @@ class DiskStore(TableStore):
 
     def saved_state(self) -> list[Any]:
         """Return what a checkpoint records in place of the rows. The caller holds the commit lock."""
-        return self._contents.to_wire(self)
+        return self._contents.to_wire(self.table)
 
     def check(self) -> None:
         rows = self.rows_at()
         if self.count() != sum(1 for _ in rows):
-            raise InternalError(f"the row count of table {self.name} differs from the rows")
+            raise InternalError(f"the row count of table {self.table.name} differs from the rows")
         encode = self._contents.encode
-        for index in self.indexes.values():
+        for index in self.table.indexes.values():
             expected = {one for key, row in rows.items() for one in entry_keys(index, encode(key), row, index.value_of)}
             if expected != {one for entries, _ in self._contents.space_of(index).batches() for one in entries}:
-                raise InternalError(f"index {index.name} of table {self.name} differs from the rows")
+                raise InternalError(f"index {index.name} of table {self.table.name} differs from the rows")
 
 
 def _is_alike(index: Index, other: Index) -> bool:
@@ -319,19 +296,20 @@ def _is_alike(index: Index, other: Index) -> bool:
     return index is other or (is_same and other.is_usable)
 
 
-def staged_like(store: TableStore, disk: Disk) -> DiskStore:
-    """Return an empty store on disk with the definition of `store`. It keeps entries for the same `Index` objects."""
-    staged = DiskStore(store.definition, 0, disk)
-    staged.indexes = dict(store.indexes)
-    return staged
+def disk_store(table: TableStore) -> DiskStore:
+    """Return the store of a table that is on disk and cannot move."""
+    assert isinstance(table.storage, DiskStore)
+    return table.storage
 
 
-def place_on_disk(store: TableStore, disk: Disk) -> None:
-    """Make an empty table that nobody reads yet a `DiskStore`."""
-    DiskStore._adopt_contents(cast(DiskStore, store), Contents(store, disk))
+def staged_like(table: TableStore, disk: Disk) -> DiskStore:
+    """Return an empty store on disk with the definition of `table`. It keeps entries for the same `Index` objects."""
+    staged = TableStore(table.definition, 0, partial(DiskStore, disk=disk))
+    staged.indexes = dict(table.indexes)
+    return disk_store(staged)
 
 
-def open_saved(store: TableStore, disk: Disk, state: Sequence[Any]) -> None:
+def open_saved(table: TableStore, disk: Disk, state: Sequence[Any]) -> None:
     """Give an empty table that nobody reads yet the rows of `DiskStore.saved_state`."""
-    DiskStore._adopt_contents(cast(DiskStore, store), Contents.from_wire(store, disk, state))
-    move_dots(store.distributed, disk)
+    table.use(DiskStore(table, disk, Contents.from_wire(table, disk, state)))
+    move_dots(table.distributed, disk)

@@ -18,8 +18,8 @@ def subject_of(reference: Callable[[], _Database | None], key: bytes) -> str:
     """Describe the owner of a key in a weakly referenced database, or return "". Any thread may call this."""
     number, database = int.from_bytes(key[:PREFIX_BYTES]), reference()
     for store in () if database is None else database.tables_by_id.copy().values():
-        if isinstance(store, DiskStore):
-            contents, dots = store._contents, store.distributed
+        if isinstance(storage := store.storage, DiskStore):
+            contents, dots = storage._contents, store.distributed
             if contents.rows.number == number or (isinstance(dots, DiskDots) and dots._space.space.number == number):
                 return f'table "{bare_name(store.name)}"'
             for index in store.secondary_indexes():

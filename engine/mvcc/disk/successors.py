@@ -19,7 +19,6 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.memory import COLUMN_BYTES, ROW_BYTES
 from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.storage import AFTER_ALL, Writes
-from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 
 if TYPE_CHECKING:
@@ -47,13 +46,13 @@ class _Patched(Contents):
 
 
 def borrow(
-    store: "DiskStore", lender: TableStore, snapshot: int, projection: Projection, lent: Mapping[Index, Index]
+    store: "DiskStore", lender: "DiskStore", snapshot: int, projection: Projection, lent: Mapping[Index, Index]
 ) -> None:
     """Let a new, read-only store show the rows of an open snapshot. `lent` has the lender's index for some of its own."""
     seen = lender._contents.at(snapshot)
-    pinned = seen.projected(store, projection)
+    pinned = seen.projected(store.table, projection)
     pinned.rows = seen.rows.pinned()
-    for index in store.indexes.values():
+    for index in store.table.indexes.values():
         pinned.spaces[index] = seen.space_of(lent[index]).pinned() if index in lent else store.disk.new_space()
     # This comes last, so that it covers the commits that the pins have seen.
     changed = seen.versions.former_rows(snapshot)
@@ -64,22 +63,22 @@ def borrow(
 class DiskTakeover:
     """The :class:`~exdbsql.engine.mvcc.storage.Inheritance` of a store on disk."""
 
-    def __init__(self, store: "DiskStore", old: TableStore, without: Collection[Key]) -> None:
+    def __init__(self, store: "DiskStore", old: "DiskStore", without: Collection[Key]) -> None:
         self._store, self._predecessor = store, old
-        self._omitted = {key: row for key in without if (row := old.newest(key)) is not None}
+        self._omitted = {key: row for key in without if (row := old.table.newest(key)) is not None}
         self._count = old.count() - len(self._omitted)
         self._projection: Projection | None = None
         self._indexes: dict[Index, Index] = {}
 
     @property
-    def _old(self) -> Any:
+    def _old(self) -> Contents:
         """A generation may end between the calls."""
         return self._predecessor._contents
 
     def rows(self, projection: Projection) -> None:
         """See `Inheritance`."""
         self._projection, store = projection, self._store
-        contents = _Patched(self._old.projected(store, projection), dict.fromkeys(self._omitted), self._count)
+        contents = _Patched(self._old.projected(store.table, projection), dict.fromkeys(self._omitted), self._count)
         if self._omitted:  # Until `complete`, reads cache these rows too, and they need not have the new types.
             stored = self._old.row_bytes // self._old.versions.count
             contents._size_of = lambda row: ROW_BYTES + COLUMN_BYTES * len(row) + stored
@@ -96,23 +95,23 @@ class DiskTakeover:
         # These rows need not fit the expressions of the new indexes.
         live.fill(dict.fromkeys(self._omitted), list(self._indexes.values()))
         live.versions.count = self._count
-        contents = store._contents if self._projection is None else live.projected(store, self._projection)
+        contents = store._contents if self._projection is None else live.projected(store.table, self._projection)
         contents.spaces.update({index: live.space_of(former) for index, former in self._indexes.items()})
         store._adopt_contents(contents)
-        store.changed_at = version
+        store.table.changed_at = version
 
 
-def follow(store: "DiskStore", old: TableStore) -> None:
+def follow(store: "DiskStore", old: "DiskStore") -> None:
     """See `Storage.follow`. A generation builds the entries of an index with expressions again if a reader needs them."""
     alike = {
         index: former
-        for name, index in store.indexes.items()
-        if (former := old.indexes.get(name)) is not None
+        for name, index in store.table.indexes.items()
+        if (former := old.table.indexes.get(name)) is not None
         and not (index.is_computed or former.is_computed)
         and (index.definition, index.method) == (former.definition, former.method)
     }
-    store._contents.changes, store._contents.begin = old._contents.changes, store.rebuilt_at
-    for end, generation, is_replaced in (*old._contents.past, (store.rebuilt_at, old._contents, True)):
+    store._contents.changes, store._contents.begin = old._contents.changes, store.table.rebuilt_at
+    for end, generation, is_replaced in (*old._contents.past, (store.table.rebuilt_at, old._contents, True)):
         own, spaces = copy(generation), generation.spaces
         own.past, own.changes = [], []
         own.spaces = WeakKeyDictionary({index: spaces[former] for index, former in alike.items() if former in spaces})
@@ -124,6 +123,6 @@ def serves(store: "DiskStore", snapshot: int, commit_lock: AbstractContextManage
     """See `Storage.serves`."""
     if store._predecessor is not None:
         with commit_lock:
-            while store.rebuilt_at > snapshot and (old := store._predecessor) is not None:
-                store.rebuilt_at, store._predecessor = old.rebuilt_at, old._predecessor
-    return store.rebuilt_at <= snapshot
+            while store.table.rebuilt_at > snapshot and (old := store._predecessor) is not None:
+                store.table.rebuilt_at, store._predecessor = old.table.rebuilt_at, old._predecessor
+    return store.table.rebuilt_at <= snapshot

@@ -7,7 +7,6 @@ from itertools import islice
 from math import ceil
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.inverted_index import COMPANION
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
@@ -78,8 +77,8 @@ def page_count(table: str, index: IndexDef | None, transaction: Any) -> int:
     if stores is None or not count:
         return 0
     store = stores[0]
-    if isinstance(store, DiskStore):
-        return max(1, ceil(store.stored_bytes() / _PAGE_BYTES))
+    if store.is_on_disk:
+        return max(1, ceil(store.storage.stored_bytes() / _PAGE_BYTES))
     rows = store.sample(_SAMPLED_ROWS)
     if not rows and (store := stores[1]) in transaction.by_table:
         rows = list(islice(filter(None, transaction.by_table[store].writes.values()), _SAMPLED_ROWS))
@@ -89,19 +88,21 @@ def page_count(table: str, index: IndexDef | None, transaction: Any) -> int:
 
 def table_bytes(transaction: Any, table: str) -> int:
     """The size of a table's rows."""
-    store = transaction.table(table)
-    if isinstance(store, DiskStore):
-        return store.stored_bytes()
+    store: TableStore = transaction.table(table)
+    if store.is_on_disk:
+        return store.storage.stored_bytes()
     size, of_keys = row_size_function(store.definition), KEY_ENTRY_BYTES * len(store.definition.uniques)
     return sum(size(row) - of_keys for row in transaction.rows(store))
 
 
 def index_bytes(transaction: Any, table: str, index: str | None = None) -> int:
     """The size of one index of a table, or of all."""
-    store = transaction.table(table)
-    if isinstance(store, DiskStore):
+    store: TableStore = transaction.table(table)
+    if store.is_on_disk:
         indexes = filter(None, (store.primary, *store.indexes.values()))
-        return sum(store.stored_bytes(one) for one in indexes if index in (None, one.name.removesuffix(COMPANION)))
+        return sum(
+            store.storage.stored_bytes(one) for one in indexes if index in (None, one.name.removesuffix(COMPANION))
+        )
     rows, key = list(transaction.rows(store)), store.definition.primary_key
     entries = len(rows) if key is not None and index in (None, key.name) else 0
     postings: int = 0

@@ -103,10 +103,10 @@ class ShortScanCompiler(ScanCompiler):
                 raise NotShort
             reverse = access.reverse is not found.index.order.flipped
             bounds = f"{found.stop}, {found.start}" if reverse else f"{found.start}, {found.stop}"
-            read, where = f"{self.module.store(plan.table)}.read_short", f"{found.prefix}, {bounds}, {reverse}"
+            read, where = f"{self.module.store(plan.table)}.storage.read_short", f"{found.prefix}, {bounds}, {reverse}"
         else:
             assert isinstance(access, SeekAccess)
-            read, where = f"{self.module.store(plan.table)}.seek_short", key_of(access.key, compiler)
+            read, where = f"{self.module.store(plan.table)}.storage.seek_short", key_of(access.key, compiler)
         rows = frame.assign("rows", f"{read}({bind('index', found.index)}, {where}, {count}, snapshot, own)")
         self._give_up_if([f"{rows} is None", *([] if demand.count else [f"len({rows}) == {count}"])], frame)
         if demand.count and not demand.is_exact:
@@ -122,7 +122,7 @@ class ShortScanCompiler(ScanCompiler):
             return None
         self._give_up_if(found.unusual, frame)
         where = f"{self.module.bind('index', found.index)}, {found.prefix}, {found.start}, {found.stop}"
-        read = f"{self.module.store(plan.table)}.count_short"
+        read = f"{self.module.store(plan.table)}.storage.count_short"
         count = frame.assign("count", f"{read}({where}, snapshot, own)")
         self._give_up_if([f"{count} is None"], frame)
         return count

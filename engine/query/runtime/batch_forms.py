@@ -108,7 +108,7 @@ class BatchSearch(NamedTuple):
             operand,
             lambda results: self.criterion(results, *numbers),
             store.count(),
-            lambda key, make: store.cached((self.expression, key), make) if self.is_cached else make(),
+            lambda key, make: store.storage.cached((self.expression, key), make) if self.is_cached else make(),
             None if database.memory_limit is None else database.room_for_scans(),
         )
 

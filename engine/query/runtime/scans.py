@@ -24,7 +24,7 @@ def scan_lazily(txn: Reads, store: TableStore) -> Iterable[Row]:
     """Like `Reads.scan`, for a caller that may need only the first rows."""
     if reads_disk(txn, store):
         return txn.scan_in_batches(store)
-    is_cached = store.has_cached_rows() and store not in txn.by_table and store.changed_at <= txn.snapshot
+    is_cached = store.storage.has_cached_rows() and store not in txn.by_table and store.changed_at <= txn.snapshot
     if is_cached:
         return txn.scan(store)
     txn.record_scan(store)
@@ -35,7 +35,7 @@ def _batches(txn: Reads, store: TableStore) -> Iterator[Iterable[Row]]:
     writes = txn.by_table[store].writes if store in txn.by_table else {}
     size, given = _FIRST_BATCH, 0
     seen: dict[Key, Row | None] = {}
-    while size * _LAZY_SHARE < store.count() and (batch := store.scan_short(len(seen), size, txn.snapshot)):
+    while size * _LAZY_SHARE < store.count() and (batch := store.storage.scan_short(len(seen), size, txn.snapshot)):
         rows = [row for row in map(writes.get, batch, batch.values()) if row is not None] if writes else batch.values()
         yield rows
         seen |= batch
@@ -46,7 +46,7 @@ def _batches(txn: Reads, store: TableStore) -> Iterator[Iterable[Row]]:
         if not seen or (store.changed_at <= txn.snapshot and not store.is_on_disk):  # A move changes the order.
             yield islice(rest, given, None)
             return
-    while size * _LAZY_SHARE < store.count() + store.version_count() and (first := store.first_keys(size)):
+    while size * _LAZY_SHARE < store.count() + store.version_count() and (first := store.storage.first_keys(size)):
         keys = dict.fromkeys(key for key in first if key not in seen)
         yield [row for row in txn.get_each(store, keys) if row is not None]
         seen |= keys
@@ -73,7 +73,7 @@ def filtered_by_key(txn: Reads, store: TableStore, select: Select, start: Bound,
     """
     if isinstance(txn, SerializableTransaction) or store in txn.by_table or store.primary is None:
         return None
-    keys = store.list_keys(store.primary if start or stop else None, start, stop, txn.snapshot)
+    keys = store.storage.list_keys(store.primary if start or stop else None, start, stop, txn.snapshot)
     if keys is None:
         return None
     batches = (select(keys[at : at + CACHED_ROWS]) for at in range(0, len(keys), CACHED_ROWS))
@@ -84,7 +84,7 @@ def count_in_index(txn: Reads, index: Index, prefix: Any, start: Bound, stop: Bo
     """Like `count_short`, for a transaction."""
     if isinstance(txn, SerializableTransaction):
         return None
-    return index.store.count_short(index, prefix, start, stop, txn.snapshot, txn.by_table)
+    return index.store.storage.count_short(index, prefix, start, stop, txn.snapshot, txn.by_table)
 
 
 def row_getter(store: TableStore, by_table: Any) -> Callable[[Key], Row | None]:

@@ -16,7 +16,7 @@ from exdbsql.engine.mvcc import disposal
 from exdbsql.engine.mvcc.builds import slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.operator_classes import Term
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed
 from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -144,7 +144,7 @@ def test_an_inverted_index_follows_commits(make_database):
         reader = db.begin()
         writer.write()
         index = rehearsed(db, writer, lambda builder: build_index(store, made.indexes["i"], made, builder=builder))  # noqa: B023
-        index.check()
+        index.check(index.store.rows_at())
         found = reader.search(store, [(index, [(1, Term(1))])], 1000, False)
         assert {row for row in store.rows_at(reader.snapshot).values() if row[1] == 1} <= set(found), seed
 
@@ -159,7 +159,7 @@ def test_a_converted_table_follows_commits(make_database, key):
         old, writer = db.tables["t"], Writer(db, Random(seed))
 
         def make(builder, old=old):
-            store = TableStore(made.tables["t"], 1, sized=True)
+            store = new_table(made.tables["t"], 1, sized=True)
             convert = partial(rekeyed, old, store, change=lambda values: (*values, 7))
             conversion = Conversion(convert, key == "id", partial(duplicate_key, store), without={3, 4})
             builder.fill_table(store, old, conversion, "recipe")
@@ -182,8 +182,8 @@ class MovingWriter(Writer):
         if choice > 0.6:
             db.placement.move_now(store)
         if store.is_on_disk and choice < 0.02:
-            store.begin_bulk(db.head[0] + 1, ())
-            store.fill(writes)
+            store.storage.begin_bulk(db.head[0] + 1, ())
+            store.storage.fill(writes)
             writes = {}
         super().publish(writes)
 
@@ -197,7 +197,7 @@ def test_builds_on_disk_end_like_builds_in_memory(make_database, key, definition
     made = Dictionary().with_all(parse_ddl(f"CREATE TABLE t ({COLUMNS}, PRIMARY KEY ({key or 'id'})); {added}"))
 
     def make(old, builder):
-        store = TableStore(made.tables["t"], 1) if key else old
+        store = new_table(made.tables["t"], 1) if key else old
         if key:
             conversion = Conversion(
                 partial(rekeyed, old, store, change=None), key == "id", partial(duplicate_key, store)
@@ -211,8 +211,8 @@ def test_builds_on_disk_end_like_builds_in_memory(make_database, key, definition
         if not seed:
             writer.publish({300: (300, 1, 0, None), 301: (301, 1, 0, None)})
         found = rehearsed(db, writer, partial(make, writer.store))
-        twin = TableStore(writer.store.definition, 0)
-        twin.load(writer.store.rows_at())
+        twin = new_table(writer.store.definition, 0)
+        twin.storage.load(writer.store.rows_at())
         expected = outcome(partial(make, twin), Builder())
         assert (found is None) == (expected is None), seed
         if found is not None:
@@ -281,9 +281,9 @@ def test_another_thread_frees_the_rows_of_a_large_table(monkeypatch):
 
     gc.collect()
     started.clear()
-    store = TableStore(Dictionary().with_all(parse_ddl("CREATE TABLE t (v int)")).tables["t"], 0)
-    store.load({key: (Value(),) for key in range(3)})
-    del store
+    store = new_table(Dictionary().with_all(parse_ddl("CREATE TABLE t (v int)")).tables["t"], 0)
+    store.storage.load({key: (Value(),) for key in range(3)})
+    store.use(store.storage.beside(store))  # The collector would finalize the values before it frees them.
     assert not freed
     ((function, arguments),) = started
     function(*arguments)
@@ -295,10 +295,10 @@ def test_rows_that_a_table_has_adopted_are_freed_only_with_that_table(monkeypatc
     started = []
     monkeypatch.setattr(disposal, "PROCESS", SimpleNamespace(start_bare=lambda *call: started.extend(call[-1])))
     table = Dictionary().with_all(parse_ddl("CREATE TABLE t (v int)")).tables["t"]
-    source, store = TableStore(table, 0), TableStore(table, 0)
-    source.load({key: (key,) for key in range(3)})
+    source, store = new_table(table, 0), new_table(table, 0)
+    source.storage.load({key: (key,) for key in range(3)})
     Builder().fill_table(store, source, Conversion(dict, True, ValueError), None)
-    rows = store._rows
+    rows = store.storage._rows
     gc.collect()
     assert not any(container is rows for container in started)
     del store

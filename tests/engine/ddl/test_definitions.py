@@ -141,7 +141,7 @@ def test_a_long_reader_costs_one_version_of_a_hot_row(make_database: Make, write
     old = db.begin()
     for number in range(500):
         write(db, "t", (1, str(number)))
-    assert db.tables["t"]._chains[1][3] <= 64
+    assert db.tables["t"].storage._chains[1][3] <= 64
     assert old.get(db.tables["t"], 1) == (1, "first")
     old.end()
     assert db.stats()["version_chains"] == {"t": 0}

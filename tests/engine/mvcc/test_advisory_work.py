@@ -22,7 +22,7 @@ def failing_function(table):
         ("mvcc.table.rows_size_function", failing_function),
         ("mvcc.disk.contents.row_size_function", failing_function),
         ("mvcc.disk.key_sample.crc32", fail),
-        ("mvcc.table.TableStore.footprint", fail),
+        ("mvcc.memory_store.MemoryStore.footprint", fail),
         ("mvcc.row_counts.RowCounts.add", fail),
         ("mvcc.sharing.Sharing.note_size", fail),
         ("placement.placement.added_bytes", fail),

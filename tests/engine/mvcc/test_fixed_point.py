@@ -72,7 +72,7 @@ def both(con: exdbsql.Connection, sql: str, monkeypatch: pytest.MonkeyPatch) -> 
     for _ in range(2):
         con.execute(sql).fetchall()
     integers = list(map(repr, con.execute(sql)))
-    scans = con._session.engine.tables["t"]._scans
+    scans = con._session.engine.tables["t"].storage._scans
     return decimals, integers, 0 if scans is None else sum(made is not None for _, made, _ in scans.fixed.values())
 
 
@@ -126,7 +126,7 @@ def test_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     for _ in range(2):
         con.execute("SELECT sum(v) FROM t").fetchall()
     before = engine.scan_bytes
-    scans = engine.tables["t"]._scans
+    scans = engine.tables["t"].storage._scans
     assert scans is not None
     (made,) = [made for _, made, _ in scans.fixed.values()]
     scans.fixed.clear()
@@ -134,7 +134,11 @@ def test_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     assert before - engine.scan_bytes == 1000 * fixed_point.BYTES
     values = scans.lists[1][1]
     store = engine.tables["t"]
-    assert [fixed_point.integers(store, 1, values, 2, room) for room in (10**9, 10**4, 10**9)] == [None, None, made]
+    assert [fixed_point.integers(store.storage, 1, values, 2, room) for room in (10**9, 10**4, 10**9)] == [
+        None,
+        None,
+        made,
+    ]
 
 
 def test_integers_of_a_column() -> None:

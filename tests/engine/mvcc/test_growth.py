@@ -4,16 +4,16 @@ from sys import getsizeof
 
 import exdbsql
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc import growth, table
+from exdbsql.engine.mvcc import growth, memory_store
 from tests.row_writes import writing
 
 
 def test_rows_and_indexes_grow_in_different_commits(monkeypatch):
-    for module in (growth, table):
+    for module in (growth, memory_store):
         monkeypatch.setattr(module, "LARGE_KEYS", 1024)
     database = Database(exdbsql.load_dictionary("CREATE TABLE t (id int PRIMARY KEY, a int UNIQUE, b text UNIQUE)"))
     store = database.table("t")
-    dicts = [store._rows, *(index._buckets for index in store.indexes.values())]
+    dicts = [store.storage._rows, *(index._buckets for index in store.indexes.values())]
     grown_at = []
     for number in range(1400):
         before = list(map(getsizeof, dicts))

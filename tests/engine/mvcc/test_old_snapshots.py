@@ -5,7 +5,7 @@ import random
 import pytest
 
 import exdbsql
-from exdbsql.engine.mvcc import apply_code, index, index_reads
+from exdbsql.engine.mvcc import apply_code, index_reads
 from tests.executed_lines import lines_of
 from tests.sql_scripts import run_script
 
@@ -92,7 +92,7 @@ def test_a_recent_snapshot_ignores_the_versions_that_an_old_one_keeps(sessions):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_readers_of_several_ages_see_their_snapshots(sessions, monkeypatch, seed):
-    for module in (apply_code, index, index_reads):
+    for module in (apply_code, index_reads):
         monkeypatch.setattr(module, "MANY_VERSIONS", 4)
     monkeypatch.setattr(index_reads, "_MANY_INVISIBLE", 2)
     draw, (writer, *readers), seen = random.Random(seed), sessions, {}

@@ -13,7 +13,7 @@ from tests.row_writes import writing
 
 
 def shared_columns(store, snapshot, positions):
-    return store.cached_columns(snapshot, positions, None, None)
+    return store.storage.cached_columns(snapshot, positions, None, None)
 
 
 def shared_rows(store, snapshot):
@@ -113,11 +113,11 @@ def test_nothing_is_kept_while_a_commit_is_under_way(database: Database) -> None
     reader = database.begin()
     version = database.head[0] + 1
     store.changed_at = version
-    store._chains[5] = (version, store._rows[5], None, 1)
-    store._rows[5] = (5, 100, 0.0)
+    store.storage._chains[5] = (version, store.storage._rows[5], None, 1)
+    store.storage._rows[5] = (5, 100, 0.0)
     assert reader.columns(store, 1)[0][5] == 2
     assert reader.scan(store)[5] == (5, 2, 2.5)
-    assert not store._scans
+    assert not store.storage._scans
 
 
 @pytest.mark.parametrize(

@@ -95,8 +95,8 @@ def test_an_unchanged_column_is_copied_once_for_many_commits() -> None:
     second = database.begin().columns(store, 1)[0]
     assert (first[7], second[7]) == (1, 4)
     assert database.begin().columns(store, 1)[0] is second
-    assert store._scans is not None
-    assert len(store._scans.steps) == 5
+    assert store.storage._scans is not None
+    assert len(store.storage._scans.steps) == 5
 
 
 def test_after_many_changes_the_lists_go() -> None:
@@ -108,8 +108,8 @@ def test_after_many_changes_the_lists_go() -> None:
             writing(transaction).update(store, 7, (7, value, 0.0))
             writing(transaction).end_statement()
             transaction.commit()
-        assert store._scans is None
-        assert not store._scan_changes
+        assert store.storage._scans is None
+        assert not store.storage._scan_changes
         check(database.begin(), store)
 
 
@@ -180,7 +180,7 @@ def test_lists_count_as_memory_and_make_room_for_rows() -> None:
         writing(transaction).insert(store, (key, 1, 1.0))
     writing(transaction).end_statement()
     transaction.commit()
-    assert store._scans is None
+    assert store.storage._scans is None
     check(database.begin(), store)
     assert database.stats()["memory_used"] <= database.memory_limit
     with pytest.raises(OperationalError):

@@ -12,12 +12,13 @@ from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.disk.moves import MoveToDisk, MoveToMemory
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import ALL_GROUPS
 from exdbsql.engine.mvcc.inverted_index import with_companions
+from exdbsql.engine.mvcc.memory_store import MemoryStore
+from exdbsql.engine.mvcc.moves import MoveToDisk, MoveToMemory
 from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.shortcuts import Shortcuts
 from exdbsql.engine.mvcc.storage import View
@@ -29,7 +30,7 @@ from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.values.array import Array
 
 DEFAULTS = {name: method for name, method in vars(Shortcuts).items() if not name.startswith("_")}
-STORES = [TableStore, type("WithoutShortcuts", (TableStore,), DEFAULTS)]
+STORES = [MemoryStore, type("WithoutShortcuts", (MemoryStore,), DEFAULTS)]
 
 INDEXES_SQL = """
     CREATE INDEX by_a ON t (a);
@@ -56,7 +57,7 @@ class History:
 
     def __init__(self, store_class):
         self.rng = Random(1)
-        self.store = store_class(DICTIONARY.table("t"), 0)
+        self.store = TableStore(DICTIONARY.table("t"), 0, store_class)
         self.rows, self.changes = [changed({}, self.writes(800))], [set()]
         self.load(dict(self.rows[0]))
         self.commit(self.writes(30))  # an index must also serve the snapshots from before its build
@@ -66,7 +67,7 @@ class History:
             self.commit(self.writes(count))
 
     def load(self, rows):
-        self.store.load(rows)
+        self.store.storage.load(rows)
         Builder().fill_index(self.store.primary, None, None, may_fail=False)
 
     def writes(self, count):
@@ -82,7 +83,7 @@ class History:
         self.changes.append({key for key, row in writes.items() if row or key in self.rows[-1]})
         self.rows.append(changed(self.rows[-1], writes))
         self.store.apply(self.store, version, writes)
-        self.store.keep_versions(len(writes), lambda: list(range(version)))
+        self.store.storage.keep_versions(len(writes), lambda: list(range(version)))
 
     def views(self):
         """Yield each snapshot with none, few and many own writes, and the rows that it sees."""
@@ -96,7 +97,7 @@ class History:
 
 def beside(old, table, version):
     """An empty store in the place of another."""
-    return DiskStore(table, version, DISK) if old.is_on_disk else type(old)(table, version)
+    return TableStore(table, version, old.storage.beside)
 
 
 def successor(old, dictionary, projection, version, without=()):
@@ -113,12 +114,12 @@ class InheritedHistory(History):
     """The first rows have another layout, and their conversion has begun."""
 
     def load(self, rows):
-        old = type(self.store)(OTHER.table("t"), 0)
+        old = new_table(OTHER.table("t"), 0)
         old.apply(old, 0, {key: TO_OTHER.convert(row) for key, row in rows.items()})
         inheritance = self.store.inherit(old, ())
         inheritance.rows(FROM_OTHER)
         inheritance.complete(0)
-        self.store.convert_some()
+        self.store.storage.convert_some()
 
 
 class MovedHistory(History):
@@ -164,8 +165,8 @@ class BulkHistory(History):
         self.changes.append({key for key, row in writes.items() if row or key in self.rows[-1]})
         self.rows.append(changed(self.rows[-1], writes))
         MoveToDisk(self.store, DISK).finish(1)
-        self.store.begin_bulk(2, self.changes[2])
-        return self.store.fill(writes)
+        self.store.storage.begin_bulk(2, self.changes[2])
+        return self.store.storage.fill(writes)
 
 
 HISTORIES = [InheritedHistory, DiskHistory, MovedHistory, ReturnedHistory, BulkHistory]
@@ -195,7 +196,7 @@ def test_each_snapshot_has_its_rows(history, store):
 def test_a_result_outlives_its_snapshot(history, store):
     rows, keys = store.rows_at(), store.lookup(store.indexes["by_a"], [0])
     history.commit(dict.fromkeys(KEYS))
-    assert store.prune(None)
+    assert store.storage.prune(None)
     assert (store.count(), store.version_count(), store.sample(8)) == (0, 0, [])
     assert dict(rows) == history.rows[3]
     assert set(keys) == {key for key in rows if rows[key][1] == 0}
@@ -219,7 +220,7 @@ def test_changes_are_known_until_they_are_pruned(history, store):
     assert store.changed_at == 3
     for snapshot, rows in enumerate(history.rows):
         for _ in range(40):  # a store may postpone the work
-            store.prune(snapshot)
+            store.storage.prune(snapshot)
         expected = sorted(set().union(*history.changes[snapshot + 1 :]))
         assert sorted(store.changed_keys(snapshot)) == expected
         assert store.changed_keys(snapshot, dict.fromkeys(reversed(KEYS))) == expected[::-1]
@@ -231,7 +232,7 @@ def test_changes_are_known_until_they_are_pruned(history, store):
 def test_an_interrupted_commit_can_be_finished(history, store, done):
     writes = history.writes(40)
     store.apply(store, 4, dict(list(writes.items())[:done]))
-    store.apply_again(4, writes)
+    store.storage.apply_again(4, writes)
     for snapshot, rows in ((3, history.rows[3]), (4, changed(history.rows[3], writes))):
         assert dict(store.rows_at(snapshot)) == rows
         assert set(store.lookup(store.indexes["by_a"], [0], snapshot)) == {key for key in rows if rows[key][1] == 0}
@@ -254,7 +255,7 @@ def test_a_seek_merges_own_writes(history, store):
             expected = sorted(row for row in rows.values() if row[1] == value)
             assert sorted(store.seek(view, index, value, False)) == expected
             assert sorted(store.seek(view, index, value, True)) == [(row[0], row) for row in expected]
-            short = store.seek_short(index, value, 100, view.snapshot, view.by_table)
+            short = store.storage.seek_short(index, value, 100, view.snapshot, view.by_table)
             assert short is None or len(set(short) & set(expected)) == len(short) == min(100, len(expected))
 
 
@@ -266,14 +267,14 @@ def test_a_range_is_read_in_order(history, store, name, low, high, reverse):
     for view, rows in history.views():
         expected = sorted(row for row in rows.values() if value_of(row) is not None and low <= value_of(row) < high)
         (near, far), found = bounds[::-1] if reverse else bounds, []
-        short = store.read_short(index, ALL_GROUPS, near, far, reverse, 9, view.snapshot, view.by_table)
+        short = store.storage.read_short(index, ALL_GROUPS, near, far, reverse, 9, view.snapshot, view.by_table)
         while near is not None:
             batch, near = store.read_range(view, index, near, far, reverse, False, 20, False)
             found += batch
         assert sorted(found) == expected
         assert found == sorted(found, key=value_of, reverse=reverse)
         assert short is None or list(map(value_of, short)) == list(map(value_of, found[:9]))
-        assert store.count_short(index, ALL_GROUPS, *bounds, view.snapshot, view.by_table) in (None, len(found))
+        assert store.storage.count_short(index, ALL_GROUPS, *bounds, view.snapshot, view.by_table) in (None, len(found))
 
 
 def test_a_search_finds_all_matches(history, store):
@@ -309,7 +310,7 @@ def test_index_entries_are_estimated(history, store):
 @pytest.mark.parametrize("key", ["", ", PRIMARY KEY (n)", ", PRIMARY KEY (a, n)", ", PRIMARY KEY (b, n)"])
 def test_estimates_cover_all_parts_of_a_large_table(key):
     dictionary = load_dictionary(f"CREATE TABLE t (n int, a int, b int{key}); CREATE INDEX i ON t (a, b, n)")
-    store = TableStore(dictionary.table("t"), 0)
+    store = new_table(dictionary.table("t"), 0)
     rows = [(n, n % 10, n // 20) for n in range(12_000)]
     store.apply(store, 1, {(store.key_of or key_of)(row): row for row in rows})
     sample = store.sample(200)
@@ -355,12 +356,12 @@ def test_both_stores_of_a_takeover_stay_exact(history, store):
     for version in range(5, 9):
         writes, before = in_other_layout(history.writes(60 if version % 2 else 5)), rows
         new.apply(new, version, writes)
-        new.convert_some()
+        new.storage.convert_some()
         check_reads(new, version - 1, before)
         check_reads(new, version, rows := changed(rows, writes))
         assert list(new.rows_at()) == (sorted if new.is_on_disk else list)(rows)
         new.check()
-    assert not new.is_converting
+    assert not new.storage.is_converting
     for snapshot, rows in enumerate(history.rows):
         check_reads(store, snapshot, rows)
 
@@ -384,15 +385,15 @@ def test_an_emptied_table_serves_older_snapshots(history):
         history.rows.append({})
         history.commit(history.writes(200))
     for snapshot, rows in reversed(list(enumerate(history.rows))):
-        assert history.store.serves(snapshot, nullcontext())
+        assert history.store.storage.serves(snapshot, nullcontext())
         check_reads(history.store, snapshot, rows)
 
 
 def test_lists_have_the_order_of_the_rows(history, store):
     for snapshot in range(len(history.rows)):
         rows = list(store.rows_at(snapshot).values())
-        assert store.cached_columns(snapshot, (ROWS, 0), None, None) in (None, [rows, list(map(key_of, rows))])
-        assert store.scan_short(2, 3, snapshot) in (None, {row[0]: row for row in rows[2:5]})
+        assert store.storage.cached_columns(snapshot, (ROWS, 0), None, None) in (None, [rows, list(map(key_of, rows))])
+        assert store.storage.scan_short(2, 3, snapshot) in (None, {row[0]: row for row in rows[2:5]})
 
 
 def test_templates_agree_with_the_operations(history, store):
@@ -432,6 +433,6 @@ def test_statements_need_no_shortcut(monkeypatch):
 
     expected = results()
     for name, method in DEFAULTS.items():
-        monkeypatch.setattr(TableStore, name, method)
+        monkeypatch.setattr(MemoryStore, name, method)
     assert all(expected)
     assert results() == expected

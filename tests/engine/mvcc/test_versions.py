@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from exdbsql import load_dictionary
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.versions import THIN_AT_DEPTH, Chain, links, longer, row_at, thinned, trimmed
 
 
@@ -54,10 +54,10 @@ def test_thinning_leaves_no_more_links_than_snapshots_and_one(changes: set[int],
 
 
 def test_keys_that_share_a_chain_share_it_when_it_is_thinned() -> None:
-    store = TableStore(load_dictionary("CREATE TABLE t (k int PRIMARY KEY, v int)").tables["t"], 0)
+    store = new_table(load_dictionary("CREATE TABLE t (k int PRIMARY KEY, v int)").tables["t"], 0)
     for version in range(1, THIN_AT_DEPTH + 1):
         store.changed_at = version
         store.apply(store, version, {key: (key, version) for key in range(20)})
-    store.keep_versions(0, lambda: [2])
-    assert len(set(map(id, store._chains.values()))) == 1 and len(links(store._chains[0])) == 2
+    store.storage.keep_versions(0, lambda: [2])
+    assert len(set(map(id, store.storage._chains.values()))) == 1 and len(links(store.storage._chains[0])) == 2
     assert store.rows_at(2) == {key: (key, 2) for key in range(20)}

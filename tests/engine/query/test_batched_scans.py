@@ -9,8 +9,8 @@ import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc import table_scans
+from exdbsql.engine.mvcc.memory_store import MemoryStore
 from exdbsql.engine.mvcc.shortcuts import Shortcuts
-from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import table_scan
 from exdbsql.schema.model.dictionary import Dictionary
 
@@ -66,8 +66,8 @@ def test_a_scan_without_cached_lists_copies_no_table(database, con, monkeypatch,
             for sql in CHANGES:
                 other.execute(sql)
             other.commit()
-    monkeypatch.setattr(TableStore, "cached_columns", Shortcuts.cached_columns)
-    monkeypatch.setattr(TableStore, "rows_at", None)
+    monkeypatch.setattr(MemoryStore, "cached_columns", Shortcuts.cached_columns)
+    monkeypatch.setattr(MemoryStore, "rows_at", None)
     assert [con.execute(sql).fetchall() for sql in QUERIES] == expected
     assert con.execute("INSERT INTO t SELECT id + 5000, g, a, d FROM t").rowcount == expected[0][0][0]
 
@@ -110,8 +110,8 @@ def test_a_reader_stops_early(sql, expected):
 
 
 def test_a_serializable_limit_stops_early_and_records_its_read(database, con, monkeypatch):
-    monkeypatch.setattr(TableStore, "cached_columns", None)
-    monkeypatch.setattr(TableStore, "has_cached_rows", Shortcuts.has_cached_rows)
+    monkeypatch.setattr(MemoryStore, "cached_columns", None)
+    monkeypatch.setattr(MemoryStore, "has_cached_rows", Shortcuts.has_cached_rows)
     with closing(database.connect()) as other:
         for one, read, written in ((con, 1, 2), (other, 2, 1)):
             one.execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")

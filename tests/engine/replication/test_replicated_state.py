@@ -84,7 +84,7 @@ def test_later_commits_do_not_disturb_it(source: Database, make_database: Make) 
         entry(target, position, {position: (position, 1000 + position, "later"), position + 20: None})
     apply_ddl(target, 30, "drop table pairs")
     assert all_rows(target) == all_rows(source)
-    assert not source.tables["t"]._chains
+    assert not source.tables["t"].storage._chains
 
 
 def test_the_joined_node_reaches_the_same_verdicts(source: Database, make_database: Make) -> None:

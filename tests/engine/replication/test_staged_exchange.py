@@ -51,7 +51,7 @@ class Node:
         assert not (self.exchange._pending or self.exchange._garbage or self.engine.snapshots.holders)
         for store in self.engine.tables.values():
             store.check()
-            assert not (store.reserved.keys or store.reserved.values or store.reserved.relied or store._chains)
+            assert not (store.reserved.keys or store.reserved.values or store.reserved.relied or store.storage._chains)
             assert not store.reserved.spilled
 
 

@@ -7,14 +7,33 @@ from random import Random
 import pytest
 
 import exdbsql
-from exdbsql.engine.mvcc import entries, grouped_entries, index, index_reads, overlay, short_scan, sorted_set, table
+from exdbsql.engine.mvcc import (
+    entries,
+    grouped_entries,
+    index,
+    index_reads,
+    memory_store,
+    overlay,
+    short_scan,
+    sorted_set,
+)
 from exdbsql.engine.txn import index_scan
 from tests.row_writes import writing
 
 DDL = "CREATE TABLE t (id integer PRIMARY KEY, a integer, b integer); CREATE INDEX t_ab ON t (a, b)"
 FILES = {
     module.__file__
-    for module in (entries, grouped_entries, index, sorted_set, table, index_reads, index_scan, overlay, short_scan)
+    for module in (
+        entries,
+        grouped_entries,
+        index,
+        sorted_set,
+        memory_store,
+        index_reads,
+        index_scan,
+        overlay,
+        short_scan,
+    )
 }
 ROWS = [(i, i % 3, i // 2 % 7 or None) for i in range(24)]
 
@@ -23,7 +42,7 @@ ROWS = [(i, i % 3, i // 2 % 7 or None) for i in range(24)]
 def small_blocks(monkeypatch):
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 2)
     monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 6)
-    monkeypatch.setattr(table, "CACHED_ROWS", 4)
+    monkeypatch.setattr(memory_store, "CACHED_ROWS", 4)
 
 
 def traced(work, at_line):
@@ -196,7 +215,7 @@ def test_a_queue_in_one_bucket_is_compacted(make_database, write, monkeypatch, b
     by_a = database.tables["t"].indexes["t_a"]
     size, old = sys.getsizeof(by_a._buckets[1]), database.begin()
     for i in range(0, 380, batch):
-        assert by_a.store.seek_short(by_a, 1, 1, database.head[0], ()) == [(i, 1, i)]
+        assert by_a.store.storage.seek_short(by_a, 1, 1, database.head[0], ()) == [(i, 1, i)]
         write(database, "t", delete=range(i, i + batch))
     assert sys.getsizeof(by_a._buckets[1]) < size / 2
     assert len(list(old.seek(by_a, 1))) == 400

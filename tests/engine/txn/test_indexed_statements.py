@@ -8,7 +8,7 @@ import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc import batches, grouped_entries, sorted_set, table, table_scans
+from exdbsql.engine.mvcc import batches, grouped_entries, memory_store, sorted_set, table_scans
 from exdbsql.engine.query.runtime import scans
 from exdbsql.schema.model.dictionary import Dictionary
 
@@ -65,7 +65,7 @@ CHANGES = [
 def test_answers_equal_those_of_sqlite(monkeypatch, seed):
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 4)
     monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 6)
-    for module in (table, batches, scans, table_scans):
+    for module in (memory_store, batches, scans, table_scans):
         monkeypatch.setattr(module, "CACHED_ROWS", 7)
     rng = Random(seed)
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc import entries, grouped_entries, sorted_set
+from exdbsql.engine.mvcc import entries, grouped_entries, memory_store, sorted_set
 from exdbsql.engine.mvcc import index as index_module
 from exdbsql.engine.mvcc import table as table_module
 from exdbsql.engine.mvcc import version_vectors as dots_module
@@ -23,7 +23,8 @@ create index t_both on t (tag, code);
 create table r (id integer primary key, tag text);
 """
 FILES = {
-    module.__file__ for module in (table_module, index_module, entries, grouped_entries, sorted_set, dots_module)
+    module.__file__
+    for module in (table_module, memory_store, index_module, entries, grouped_entries, sorted_set, dots_module)
 } | {"<generated>"}
 
 
@@ -115,5 +116,5 @@ def test_an_interrupted_commit_is_finished(
         for open_one in (old, start, new):
             open_one.end()
         write(db, "t", (9, "a", 90))
-        assert not t._chains
+        assert not t.storage._chains
     assert number > 100

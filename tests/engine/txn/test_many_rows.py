@@ -82,7 +82,7 @@ def test_every_snapshot_stays_as_it_was(make_database: Make, table_rows: int, se
             assert seen(txn, db) == expected
     for txn, _ in known:
         txn.rollback()
-    assert not db.tables["t"]._chains
+    assert not db.tables["t"].storage._chains
     assert not any(index._gone for index in db.tables["t"].indexes.values())
 
 
@@ -101,13 +101,13 @@ def test_chains_that_many_rows_share_stay_short(make_database: Make) -> None:
         if version % 30 == 29:
             for txn, expected in known:
                 assert seen(txn, db) == expected
-    assert max(chain[3] for chain in t._chains.values()) <= 64
+    assert max(chain[3] for chain in t.storage._chains.values()) <= 64
     known.pop(0)[0].rollback()
     put(db, {key: (key, "last", key, 7) for key in range(40)})
     for txn, expected in known:
         assert seen(txn, db) == expected
         txn.rollback()
-    assert not t._chains
+    assert not t.storage._chains
 
 
 @pytest.mark.memory_store
@@ -115,7 +115,7 @@ def test_a_dictionary_of_former_rows_is_no_longer_than_the_table_wants(make_data
     db = filled(make_database, 500)
     before = db.begin()
     put(db, {key: (key, "new", key, 0) for key in range(10)})
-    (former,) = {id(chain[1]): chain[1] for chain in db.tables["t"]._chains.values()}.values()
+    (former,) = {id(chain[1]): chain[1] for chain in db.tables["t"].storage._chains.values()}.values()
     assert isinstance(former, dict)
     assert len(former) == 10, "a few rows of many are found, not copied with all others"
     before.rollback()
@@ -137,7 +137,7 @@ def test_an_index_made_later_knows_the_former_values_of_rows_that_changed_togeth
     before = db.begin()
     put(db, {key: (key, "other", key, 77) for key in range(20)})
     index = build_index(db.tables["t"], db.dictionary.indexes["t_tag"], db.dictionary)
-    assert sorted(index._gone_keys("tag 3", 0)) == [3, 10, 17]
+    assert sorted(index._former_values()["tag 3"]) == [3, 10, 17]
     before.rollback()
 
 

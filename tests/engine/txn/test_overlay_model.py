@@ -214,7 +214,7 @@ class Overlays(RuleBasedStateMachine):
     @precondition(lambda self: not self.open)
     @invariant()
     def version_memory_is_flat(self) -> None:
-        assert not self.t._chains
+        assert not self.t.storage._chains
         assert not any(index._gone for index in self.t.indexes.values())
 
 

@@ -142,7 +142,7 @@ def test_every_snapshot_adds_up(bank: Database) -> None:
         team.start(lambda seed=seed: read(100 + seed))  # type: ignore[misc]
     team.join()
     assert len(bank.snapshots) == 0
-    assert not account._chains
+    assert not account.storage._chains
     account.check()
 
 

@@ -8,7 +8,7 @@ import pytest
 import exdbsql
 from exdbsql.backup.salvage import salvage
 from exdbsql.engine.log.wal import framed
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 
 def fail(*arguments):
@@ -36,7 +36,7 @@ def restored(backup):
 
 
 def test_the_backup_ends_before_the_failing_record(folder, tmp_path, monkeypatch):
-    monkeypatch.setattr(TableStore, "apply_many", fail)
+    monkeypatch.setattr(MemoryStore, "apply_many", fail)
     with pytest.raises(exdbsql.OperationalError, match=r"(?s)log records 2 to 5 .* a defect.*exdbsql salvage"):
         exdbsql.connect(folder)
     before = files(folder)
@@ -49,7 +49,7 @@ def test_the_backup_ends_before_the_failing_record(folder, tmp_path, monkeypatch
 def test_an_incomplete_last_write_does_not_excuse_the_failing_record(folder, tmp_path, monkeypatch):
     with max(folder.glob("*.wal")).open("ab") as segment:
         segment.write(framed(bytes(50))[:30])
-    monkeypatch.setattr(TableStore, "apply_many", fail)
+    monkeypatch.setattr(MemoryStore, "apply_many", fail)
     assert salvage(folder, tmp_path / "saved").omitted == 2
     assert restored(tmp_path / "saved") == [1, 2]
 
@@ -78,8 +78,8 @@ def test_a_directory_without_a_database(tmp_path):
 def test_a_half_applied_commit_stops_the_database(folder, monkeypatch):
     with exdbsql.connect(folder) as con, monkeypatch.context() as patch:
         con.autocommit = True
-        patch.setattr(TableStore, "apply_many", fail)
-        patch.setattr(TableStore, "apply_again", fail)
+        patch.setattr(MemoryStore, "apply_many", fail)
+        patch.setattr(MemoryStore, "apply_again", fail)
         for text in "INSERT INTO t SELECT generate_series(100, 119)", "INSERT INTO t VALUES (4)":
             with pytest.raises(exdbsql.OperationalError, match=r"the database has stopped.*a defect"):
                 con.execute(text)

@@ -6,7 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.mvcc.builds.build import Build
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 ROWS = 1500
 TABLES = f"""
@@ -55,9 +55,11 @@ def con(database, request):
 @pytest.fixture
 def copied(con, monkeypatch):
     """The number of rows of each build, and of each copy of a table."""
-    counts, begin_pass, rows_at = [], Build.begin_pass, TableStore.rows_at
+    counts, begin_pass, rows_at = [], Build.begin_pass, MemoryStore.rows_at
     monkeypatch.setattr(Build, "begin_pass", lambda one, **how: begin_pass(one, **how) or counts.append(one.total))
-    monkeypatch.setattr(TableStore, "rows_at", lambda one, *a, **k: counts.append(one.count()) or rows_at(one, *a, **k))
+    monkeypatch.setattr(
+        MemoryStore, "rows_at", lambda one, *a, **k: counts.append(one.count()) or rows_at(one, *a, **k)
+    )
     return counts
 
 

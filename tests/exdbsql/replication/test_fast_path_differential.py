@@ -203,7 +203,7 @@ class Cluster:
             engine = database.engine
             assert not engine.snapshots.holders
             assert not engine.pending_reads
-            assert not any(store.reserved.keys or store._chains for store in engine.tables.values())
+            assert not any(store.reserved.keys or store.storage._chains for store in engine.tables.values())
 
 
 def step(rng: random.Random) -> tuple[str, tuple[Any, ...]]:

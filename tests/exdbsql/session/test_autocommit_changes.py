@@ -183,7 +183,7 @@ def test_rows_do_not_concern_the_collector(database: Database, connection: Conne
     with database.connect() as other:
         other.execute(INSERT, (501, 1, "z", 1))
         other.commit()
-    assert not gc.is_tracked(database.engine.tables["t"]._rows)
+    assert not gc.is_tracked(database.engine.tables["t"].storage._rows)
 
 
 def test_each_change_sees_the_previous_one(connection):

@@ -275,4 +275,4 @@ def test_cancelling_at_any_moment_leaves_nothing_behind(filled: Database, query:
     assert query(con, "SELECT count(DISTINCT price) FROM t WHERE id % 100 = 5") == [(1,)]
     for store in engine.tables.values():
         store.check()
-        assert not store._chains
+        assert not store.storage._chains

@@ -139,15 +139,15 @@ def test_a_commit_that_is_under_way_is_not_seen(database: Database, connection: 
     before = store.changed_at
     version = database.engine.head[0] + 1
     store.changed_at = version
-    store._chains[5] = (version, store._rows[5], None, 1)
-    store._rows[5] = (5, 5, "half-way", 5)
+    store.storage._chains[5] = (version, store.storage._rows[5], None, 1)
+    store.storage._rows[5] = (5, 5, "half-way", 5)
     try:
         assert rows(connection, POINT, 5) == [("n5",)]
         assert rows(connection, RANGE, 5, 5) == [(5, "n5")]
         assert (5,) in rows(connection, SEEK, 5)
     finally:
-        store._rows[5] = (5, 5, "n5", 5)
-        store._chains.clear()
+        store.storage._rows[5] = (5, 5, "n5", 5)
+        store.storage._chains.clear()
         store.changed_at = before
 
 

@@ -13,7 +13,7 @@ from exdbsim.definition_machine import DefinitionMachine
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
 from exdbsql.engine.ddl.resolution import resolve
-from exdbsql.engine.mvcc.disk.moves import is_settled
+from exdbsql.engine.mvcc.moves import is_settled
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import early_data, rehearsals

@@ -40,7 +40,7 @@ def connect(tmp_path, monkeypatch):
 
 
 def rows_in_memory(store):
-    newest = store._contents
+    newest = store.storage._contents
     return sum(len(one.versions.chains) for one in (newest, *(one.contents for one in newest.past)))
 
 
@@ -76,7 +76,7 @@ def test_overlapping_snapshots_agree_with_a_model(connect, seed):
             reader.rollback()
     for reader, *_ in readers:
         reader.rollback()
-    assert (store._contents.past, store._contents.changes, store.version_count()) == ([], [], 0)
+    assert (store.storage._contents.past, store.storage._contents.changes, store.version_count()) == ([], [], 0)
 
 
 def test_only_a_changed_row_conflicts(connect):
@@ -125,7 +125,7 @@ def test_a_build_follows_the_next_generation(connect):
     update_each(writer := connect())
     journal.take()
     update_each(writer, [99])
-    assert store._contents.past and journal.follows(first)
+    assert store.storage._contents.past and journal.follows(first)
     assert (journal.rows, journal.take()) == (store._followed(), {99: (99, 1)})
 
 

@@ -1,10 +1,10 @@
 """Moves a table between memory and disk, beside commits.
 
 A move copies the rows in steps while a journal records the keys that commits change. It copies these keys again, the
-last of them under the commit lock, and then changes the class of the store.
+last of them under the commit lock, and then gives the table its new store.
 
-A read that began earlier continues in the old place. Nothing changes there any more, so it stays right for the reader's
-snapshot. Pruning frees the old place once all such snapshots have ended.
+A read that began earlier continues in the old store. Nothing changes there any more, so it stays right for the reader's
+snapshot. The old store is freed with its last reader. Index entries in memory are freed once those snapshots have ended.
 """
 
 from abc import ABC, abstractmethod
@@ -12,17 +12,18 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import nullcontext
 from itertools import chain, islice
-from typing import Any, Final
+from typing import Final
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc import history
-from exdbsql.engine.mvcc.apply_code import compile_and_apply
 from exdbsql.engine.mvcc.builds.slices import untracked_list
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.dots import DotsMove, move_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.gc_tuning import untrack_each
-from exdbsql.engine.mvcc.storage import PLACES
+from exdbsql.engine.mvcc.memory_store import MemoryStore
+from exdbsql.engine.mvcc.storage import Storage
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row, links, row_at
 
@@ -37,8 +38,8 @@ class Move(ABC):
     """
 
     def __init__(self, store: TableStore, keys: Iterable[Key]) -> None:
-        self.store: Any = store
-        self.done = 0
+        self.store, self._old = store, store.storage
+        self.done = self._size = 0
         self._indexes = store.secondary_indexes()
         self._journal = store._new_journal()
         self._is_broken = False
@@ -71,22 +72,32 @@ class Move(ABC):
         while self.step() or self.begin_pass():
             pass
         self.store._journals.abandon()
-        self._switch(version)
+        new = self._new_store(version)
+        try:
+            self._switch(new)
+        finally:  # An interrupt must not leave the table in both places.
+            self._switch(new)
+
+    def _switch(self, new: Storage) -> None:
+        self.store.use(new)
+        self.store.size = self._size
 
     @abstractmethod
     def _copy(self, writes: dict[Key, Row | None]) -> None:
         """Write rows to the new place."""
 
     @abstractmethod
-    def _switch(self, version: int) -> None:
-        """Hand over the old row versions, and use the new place."""
+    def _new_store(self, version: int) -> Storage:
+        """Return a store with the copied rows and the old row versions."""
 
 
 class MoveToDisk(Move):
     """The move of a table in memory."""
 
+    _old: MemoryStore
+
     def __init__(self, store: TableStore, disk: Disk) -> None:
-        super().__init__(store, untracked_list(store._rows))
+        super().__init__(store, untracked_list(store._followed()))
         self._contents = Contents(store, disk)
         self._dots = None if store.distributed is None else DotsMove(store.distributed, disk)
 
@@ -101,14 +112,14 @@ class MoveToDisk(Move):
     def _copy(self, writes: dict[Key, Row | None]) -> None:
         self._contents.fill(writes, self._indexes)
 
-    def _switch(self, version: int) -> None:
+    def _new_store(self, version: int) -> Storage:
         store, versions = self.store, self._contents.versions
         if self._dots is not None:
             self._dots.finish()
-        history.serves(store, -1, nullcontext())
+        history.serves(self._old, -1, nullcontext())
         former: dict[int, dict[Key, Row | None]] = {}
         growth: Counter[int] = Counter()
-        for key, newest in store._chains.items():
+        for key, newest in self._old._chains.items():
             after = store.newest(key)
             for changed_at, _ in links(newest):
                 before = former.setdefault(changed_at, {})[key] = row_at(key, newest, None, changed_at - 1)
@@ -117,15 +128,18 @@ class MoveToDisk(Move):
         versions.count -= growth.total()
         for changed_at in sorted(former):
             versions.record(changed_at, former[changed_at], versions.count + growth[changed_at])
-        try:
-            DiskStore._adopt_contents(store, self._contents)
-        finally:  # An interrupt must not leave the table in both places.
-            DiskStore._adopt_contents(store, self._contents)
-            store._moved_at, store._predecessor, store.size = version, None, 0
+        store.arm_disposals()
+        for index in self._indexes:  # The switch must not fail.
+            self._contents.space_of(index)
+        new = DiskStore(store, self._contents.disk, self._contents)
+        new._moved_at = version
+        return new
 
 
 class MoveToMemory(Move):
     """The move of a table on disk that `is_settled`."""
+
+    _old: DiskStore
 
     def __init__(self, store: TableStore) -> None:
         super().__init__(store, store.rows_at())
@@ -135,7 +149,7 @@ class MoveToMemory(Move):
     @property
     def is_lost(self) -> bool:
         """Memory has no place for an earlier generation, which may have ended since `is_settled`."""
-        return super().is_lost or self.store._contents.has_past
+        return super().is_lost or self._old._contents.has_past
 
     def _copy(self, writes: dict[Key, Row | None]) -> None:
         old = {key: self._rows.pop(key) for key in writes if key in self._rows}
@@ -146,24 +160,21 @@ class MoveToMemory(Move):
             entries.remove_many(index.pairs(old, old.values()))
             entries.add_many(index.pairs(new, new.values()))
 
-    def _switch(self, version: int) -> None:
-        store = self.store
+    def _new_store(self, version: int) -> Storage:
+        store, new = self.store, MemoryStore(self.store)
         move_dots(store.distributed, None)
-        store._chains = dict(store._contents.versions.chains)
+        new._rows, new._disposal, self._size = self._rows, Disposal(self._rows), store.size_of_rows(self._rows.values())
+        new._chains, new._changes_from = dict(self._old._contents.versions.chains), version
         for index, entries in self._entries.items():
             index.adopt(entries)
-            index._gone = history.gone_from(index, history.preimages(store._chains), version)
-        store._adopt_rows(self._rows, store.size_of_rows(self._rows.values()))
+            index._gone = history.gone_from(index, history.preimages(new._chains), version)
         if store.primary is not None:
-            store.primary.rebuild()
-        store._changes_from, store._has_gone, store._moved_at = version, True, version
-        store.apply, store.__class__ = compile_and_apply, TableStore
-        for index in self._indexes:
-            index.bucket_of = index._buckets.get
-        PLACES.epoch = object()
+            new.rebuild_index(store.primary)
+        return new
 
 
 def is_settled(store: TableStore) -> bool:
     """Whether no build follows a table, and no snapshot reads an earlier place or generation of it."""
-    has_past = store._predecessor is not None or (isinstance(store, DiskStore) and store._contents.has_past)
-    return not (has_past or store._journals or store._moved_at is not None)
+    storage = store.storage
+    has_past = isinstance(storage, DiskStore) and (storage._contents.has_past or storage._moved_at is not None)
+    return not (has_past or store._journals or storage._predecessor is not None)

@@ -1,0 +1,60 @@
+"""Makes tables in memory or on disk, for code that does not know the classes of their stores."""
+
+from collections.abc import Callable, Mapping
+from functools import partial
+
+from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.mvcc.borrowed_store import BorrowedStore, BorrowedTable
+from exdbsql.engine.mvcc.disk.dots import move_dots
+from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
+from exdbsql.engine.mvcc.disk.successors import borrow
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.memory_store import MemoryStore
+from exdbsql.engine.mvcc.projection import Projection
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.schema.model.table import Table
+
+
+def new_table(definition: Table, version: int, disk: Disk | None = None, *, sized: bool = False) -> TableStore:
+    """Return an empty table on a disk, or in memory for None."""
+    table = TableStore(definition, version, MemoryStore if disk is None else partial(DiskStore, disk=disk), sized=sized)
+    move_dots(table.distributed, disk)
+    return table
+
+
+def place_on_disk(table: TableStore, disk: Disk) -> None:
+    """Put an empty table that nobody reads yet on a disk."""
+    table.use(DiskStore(table, disk))
+
+
+def borrowed_table(
+    definition: Table,
+    origin: TableStore,
+    snapshot: int,
+    projection: Projection,
+    add_indexes: Callable[[TableStore], Mapping[Index, Index]],
+) -> TableStore:
+    """Return a read-only table that shows the rows of an open snapshot under another definition, without a copy.
+
+    `add_indexes` gives the table its indexes, and returns the index of `origin` for those that can read its entries.
+    """
+    if isinstance(lender := origin.storage, DiskStore):
+        table = new_table(definition, 0, lender.disk, sized=origin.size_of is not None)
+        borrow(disk_store(table), lender, snapshot, projection, add_indexes(table))
+    else:
+        assert isinstance(lender, MemoryStore)
+        table = BorrowedTable(definition, origin, snapshot)
+        table.use(BorrowedStore(table, lender, snapshot, projection, add_indexes(table)))
+    return table
+
+
+def frozen_copy(table: TableStore, version: int) -> TableStore:
+    """Return a table for reading the newest rows by key. The caller holds the commit lock."""
+    copy = new_table(table.definition, version, table.storage.disk, sized=table.size_of is not None)
+    if isinstance(store := table.storage, DiskStore):
+        disk_store(copy).replace_contents(version, DiskStore(table, store.disk, store._contents.pinned()))
+    else:
+        copy.storage.load(table.rows_at())
+        if copy.primary is not None:
+            copy.storage.rebuild_index(copy.primary)
+    return copy
