@@ -25,6 +25,7 @@ HERE = Path(__file__).parent
 sys.path += [str(HERE), str(HERE.parent / "examples")]
 
 import advisory_failures
+import tiny_batches
 
 import hang_watchdog
 import loopback
@@ -50,6 +51,7 @@ if IS_ON_DISK := os.environ.get("EXDBSQL_TEST_STORAGE") == "disk":
     storage_settings.DEFAULT = storage_settings.StorageSettings("disk", cache=1 << 20)
     os.environ.update(EXDBSQL_DATABASE_STORAGE="disk", EXDBSQL_DATABASE_DISK_CACHE="1MB")  # for servers
     old_snapshots.REVIEW_BYTES = 1
+    tiny_batches.use()
 if spill_bytes := os.environ.get("EXDBSQL_TEST_SPILL_BYTES"):
     storage_settings.DEFAULT = dataclasses.replace(storage_settings.DEFAULT, spill=int(spill_bytes))
     spilling.UNMEASURED_ROWS = 0

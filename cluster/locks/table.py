@@ -8,6 +8,9 @@ Conflicting requests are granted in arrival order, unless that order would cause
 PostgreSQL, which takes them one by one: a waiting request delays later ones only on its keys before the first busy one.
 An AWAIT_WRITERS request is outside the queue, and waits only for the holders that it has found at first.
 
+A request for `ALL` delays every later one. It *passes* a holder of single keys with which it would deadlock, so its owner
+must still request each key that it uses.
+
 An owner waits for one request at a time. A cycle is detected when a wait begins. The few cycles that form later, when
 a waiting request advances or a node reports its weak locks, are detected by `expire`.
 """
@@ -81,6 +84,7 @@ class LockRequest:
         reserved: while it waits for rows, the keys before the first busy one.
         rest: while it waits, the later requests of the same call.
         writers: for AWAIT_WRITERS, the owners that it still waits for, or None until all nodes have reported.
+        passed: for `ALL`, the owners whose single keys it ignores.
         waits: whether to queue. Otherwise a conflict gives BUSY.
         for_session: whether the lock outlasts the transaction.
         lease_s: the time after which the granted lock expires, or 0.
@@ -91,6 +95,7 @@ class LockRequest:
     reserved: Collection[Hashable] = ()
     rest: Sequence["LockRequest"] = ()
     writers: set[Owner] | None = None
+    passed: tuple[Owner, ...] = ()
     since = 0.0
     notify: Callable[[object], object]
 
@@ -131,7 +136,7 @@ class LockRequest:
         if AWAIT_WRITERS in (self.mode, other.mode):
             return False
         are_rows = self.mode & (ROW_LOCKS | PROBE) and other.mode & (ROW_LOCKS | PROBE)
-        return not are_rows or not self.keys.isdisjoint(other.reserved)
+        return not are_rows or ALL in other.reserved or not self.keys.isdisjoint(other.reserved)
 
     @property
     def is_strong(self) -> bool:
@@ -380,6 +385,8 @@ class LockTable:
         for hold, keys in self._held.get(request.space, {}).items():
             if hold[0] == request.owner or (keys.isdisjoint(wanted) and ALL not in keys and ALL not in wanted):
                 continue
+            if hold[0] in request.passed and ALL not in keys:
+                continue
             if request.conflicts(hold[1], keys) and (request.writers is None or hold[0] in request.writers):
                 found.append(hold)
         return found
@@ -401,7 +408,9 @@ class LockTable:
         ahead, holders = self._ahead(request) if self._waiting else [], self._holders(request)
         if request.mode == AWAIT_WRITERS and all(hold[1] != UNREPORTED for hold in holders):
             request.writers = {hold[0] for hold in holders}
-        if (ahead or holders) and request.mode & ROW_LOCKS and len(request.keys) > 1:
+        if ALL in request.keys and request.mode & ROW_LOCKS:
+            request.reserved = request.keys
+        elif (ahead or holders) and request.mode & ROW_LOCKS and len(request.keys) > 1:
             busy = [self._held[request.space][hold] for hold in holders] + [other.reserved for other in ahead]
             taken = set().union(*map(request.keys.intersection, busy))
             request.reserved = set(takewhile(lambda key: key not in taken, request.order)) if taken else ()
@@ -456,15 +465,24 @@ class LockTable:
             and self._is_awaited(request)
             and (cycle := self._cycle(request))
         ):
-            for waiter, awaited in reversed([*zip(cycle, [*cycle[1:], request], strict=True)]):
+            waits = [*zip(cycle, [*cycle[1:], request], strict=True)]
+            for waiter, awaited in reversed(waits):
                 if all(hold[0] != awaited.owner for hold in self._holders(waiter)):
                     waiter.overtakes = True
                     self.try_again(waiter)
                     break
             else:
                 victim = next((one for one in cycle if one.mode & IMPLICIT), None)
-                if victim is not None or not self._end_priority(cycle):
+                if victim is not None or not (self._end_priority(cycle) or self._pass_holder(waits)):
                     self._refuse(victim or request, DEADLOCK)
+
+    def _pass_holder(self, waits: list[tuple[LockRequest, LockRequest]]) -> bool:
+        for waiter, awaited in waits:
+            if waiter.keys == {ALL} and awaited.owner not in waiter.passed:
+                waiter.passed += (awaited.owner,)
+                self.try_again(waiter)
+                return True
+        return False
 
     def _end_priority(self, cycle: list[LockRequest]) -> bool:
         """End a PRIORITY lease for which a request of the cycle waits. No application has asked for that lock."""

@@ -120,7 +120,7 @@ def deferred_needs(txn: Transaction, store: TableStore) -> Iterator[Need]:
     for changes in row_changes(txn, store):
         for index, values in new_values(store, changes) if deferred and txn.is_shared(store) else ():
             if index.name in deferred:
-                if _locks_new_keys(txn, store):
+                if index.unique or _locks_new_keys(txn, store):
                     yield value_lock(index, values)
                 others = [key for one in values for _, key in holders(index, one) if key not in own]
                 yield rows_of(store), others, PROBE

@@ -1,11 +1,12 @@
 """The interface between statements and a session's row locks."""
 
 from collections.abc import Callable, Collection, Sequence
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
+from exdbsql.schema.base.lock_modes import REPLACED
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.session_sequences import OrderedSource
@@ -15,6 +16,9 @@ Space = tuple[Any, ...]
 
 Need = tuple[Space, Collection[Any], int]
 """A lock space, keys in it and a mode. The second element of the space is the ID of a table."""
+
+NEW_KEY: Final = -REPLACED
+"""In a `Need`, REPLACED on keys that no row has."""
 
 
 class RowLocker(Protocol):
@@ -39,8 +43,8 @@ class RowLocker(Protocol):
     def lock(self, needs: Sequence[Need], waits: bool = True) -> bool:
         """Take locks in one request. Without `waits`, return False if one is busy; earlier ones may stay."""
 
-    def lock_many(self, needs: Sequence[Need], most: int) -> bool:
-        """Like `lock`, but lock all rows of a table instead of holding more than `most` in one mode."""
+    def expect(self, count: int) -> None:
+        """Announce the locks of many rows, so that a lock on all rows can replace them from the start."""
 
     def lock_soon(self, needs: Sequence[Need], verify: Callable[[], None]) -> None:
         """Take locks and then call `verify`, at the latest in `settle`. Queued locks share one round trip."""

@@ -24,6 +24,7 @@ Recheck = Callable[[Any, Key, Row | None], Any]
 """``recheck(item, key, newest row)`` returns the item with that row, or None if it no longer qualifies."""
 
 _SINGLE_ROWS: Final = 8
+_MOST_ROWS: Final = 512
 
 
 def lock_rows(
@@ -126,7 +127,7 @@ def in_batches(lock: Callable[[list[T]], list[T]], items: Iterable[T], grows: bo
     A batch is one item. If it `grows`, it is a fraction of the items so far, which bounds the number of round trips.
     """
     rest, count = iter(items), 0
-    while batch := list(islice(rest, 1 + count // _SINGLE_ROWS if grows else 1)):
+    while batch := list(islice(rest, min(1 + count // _SINGLE_ROWS, _MOST_ROWS) if grows else 1)):
         if preempted:
             give_way()
         count += len(batch)

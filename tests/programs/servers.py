@@ -11,6 +11,7 @@ from contextlib import closing
 from pathlib import Path
 
 import released
+import tiny_batches
 from psycopg.conninfo import make_conninfo
 
 import forked
@@ -79,7 +80,11 @@ class Nodes(LocalCluster):
         return [*(released.python(released.CLI, self.commit) if self.commit else program), *map(str, arguments)]
 
     def command(self, node):
-        return self.cli("serve", *([] if self.commit else ["--until-eof"]), "-c", self.folder / f"node{node}.toml")
+        path = self.folder / f"node{node}.toml"
+        command = self.cli("serve", *([] if self.commit else ["--until-eof"]), "-c", path)
+        if self.commit or 'storage = "disk"' not in path.read_text():
+            return command
+        return [sys.executable, tiny_batches.__file__, *command[1:]]
 
     def is_ready(self, node):
         return super().is_ready(node) if len(self.nodes) > 1 else self.connect(node).close() is None

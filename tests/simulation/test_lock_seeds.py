@@ -3,11 +3,11 @@
 import pytest
 
 from exdbsim.checks import Violation
-from exdbsim.lock_world import AdvisoryWorld, LockWorld
+from exdbsim.lock_world import AdvisoryWorld, EscalationWorld, LockWorld
 from exdbsql.cluster.locks.channel import Channel
 from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.server import LockServer
-from exdbsql.cluster.locks.table import LockTable
+from exdbsql.cluster.locks.table import ALL, LockTable
 
 
 @pytest.mark.parametrize("seed", [*range(10), 109, 127])
@@ -88,6 +88,30 @@ def test_a_broken_rule_of_commits_is_detected(monkeypatch, target, method, broke
 def test_advisory_seeds(seeds):
     for seed in seeds:
         AdvisoryWorld(seed).run()
+
+
+@pytest.mark.parametrize("seeds", [range(6), pytest.param(range(6, 100), marks=pytest.mark.soak)], ids=["few", "many"])
+def test_escalation_seeds(seeds):
+    for seed in seeds:
+        EscalationWorld(seed).run()
+
+
+def all_rows_include_those_of_passed_holders(self, request, holders=LockTable._holders):
+    has_all = any(held.owner == request.owner and ALL in held.keys for held in self.held())
+    return [] if has_all else holders(self, request)
+
+
+@pytest.mark.parametrize(
+    ("method", "broken", "symptom"),
+    [
+        ("_pass_holder", lambda *_: False, "deadlock"),
+        ("_holders", all_rows_include_those_of_passed_holders, "both hold"),
+    ],
+)
+def test_a_broken_rule_of_escalation_is_detected(monkeypatch, method, broken, symptom):
+    monkeypatch.setattr(LockTable, method, broken)
+    with pytest.raises(Violation, match=symptom):
+        [EscalationWorld(seed).run() for seed in range(100)]
 
 
 def test_an_advisory_lock_that_is_reclaimed_too_late_is_detected(monkeypatch):

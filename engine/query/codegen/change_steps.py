@@ -79,7 +79,7 @@ def is_observed(bound: BoundStatement, catalog: Catalog) -> bool:
     if not catalog.dictionary.routines:
         return False
     # Any routine may call a volatile one. That matters once a row is written, or was read in order to be replaced.
-    if all(isinstance(change, Insert) and change.conflict is None for change in bound.changes):
+    if only_inserts(bound):
         exposed = as_tuple(tuple((change.returning, change.row) for change in bound.changes))
     else:
         firings = (change.row.firing for change in bound.changes)
@@ -97,21 +97,25 @@ def reads_after_writes(bound: BoundStatement) -> bool:
         case Insert(conflict=conflict, returning=returning, source=source) if conflict is not None:
             later = as_tuple((conflict, returning))  # With sequence calls in these, the source is read row by row.
             return reads_tables(later) or (uses_sequences(later) and reads_tables((source,)))
+        case Insert(source=source, returning=returning) if not isinstance(source, Values):
+            return reads_tables((returning,))
         case Merge(whens=whens, returning=returning):
             return reads_tables((whens, returning))
     return False
 
 
-def inserts_in_batches(bound: BoundStatement, *, is_observed: bool) -> bool:
-    """Whether a statement only inserts many rows, and needs none of them again."""
-    change = bound.change
-    if not isinstance(change, Insert) or len(bound.changes) > 1:
-        return False
-    if change.conflict or change.returning or change.row.is_view or has_one_row(change.source):
+def has_batches(bound: BoundStatement, change: Change, *, is_observed: bool) -> bool:
+    """Whether a change may have more rows than fit into memory."""
+    if change.row.is_view or has_one_row(change.source) or isinstance(change.source, Values):
         return False
     if bound.is_batch:  # Otherwise COPY runs the statement once for each batch.
-        return is_observed or references_itself(change.row.table)
-    return not isinstance(change.source, Values)
+        return only_inserts(bound) and (is_observed or references_itself(change.row.table))
+    return True
+
+
+def only_inserts(bound: BoundStatement) -> bool:
+    """Whether no later row of a statement can free a key."""
+    return all(isinstance(change, Insert) and change.conflict is None for change in bound.changes)
 
 
 def references_itself(table: Table) -> bool:

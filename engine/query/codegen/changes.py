@@ -5,6 +5,9 @@
 
 A step that is off emits nothing (:mod:`.change_steps`). The rows are written together after their loop, unless a later
 row can depend on an earlier one. The steps from *write* on are calls into :mod:`exdbsql.engine.txn.writes`.
+
+The steps from *compute* to *write* run for one batch of rows at a time. Between batches, what must wait for the end of
+the statement can move to disk (:mod:`exdbsql.engine.query.runtime.large_changes`). A small change has one batch.
 """
 
 from collections.abc import Sequence
@@ -32,6 +35,7 @@ from exdbsql.engine.query.ir.statements import (
     events_of,
 )
 from exdbsql.engine.query.ir.volatility import called_routines, differs_per_row, evaluated_parts, is_volatile
+from exdbsql.engine.txn.large import pending_rows
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS
 from exdbsql.engine.txn.writes.statement import Target
 
@@ -42,7 +46,6 @@ class StatementState:
     Attributes:
         is_observed: see :func:`.change_steps.is_observed`.
         has_state: whether the function has a `Statement` in its variable ``statement``.
-        in_batches: whether a large source takes all steps up to the checks batch by batch.
     """
 
     def __init__(self, module: Module, rows: RowsCompiler, bound: BoundStatement) -> None:
@@ -50,8 +53,8 @@ class StatementState:
         changes = bound.changes
         self.is_observed = steps.is_observed(bound, module.database)
         self.has_state = self.is_observed or len(changes) > 1 or steps.queues_events(changes[0], module.database)
-        self.in_batches = steps.inserts_in_batches(bound, is_observed=self.is_observed)
-        self.has_state |= self.in_batches and steps.references_itself(changes[0].row.table)
+        if steps.only_inserts(bound) and steps.has_batches(bound, changes[0], is_observed=self.is_observed):
+            self.has_state |= steps.references_itself(changes[0].row.table)
 
     def calls_volatile(self, parts: object) -> bool:
         """Whether parts of the statement call a volatile routine. Only those of an observed statement can."""
@@ -76,6 +79,7 @@ class ChangeCompiler:
         }
         self.checks = [] if statement.has_state else steps.final_checks(change, module.database)
         self.has_one_row = steps.has_one_row(change.source)
+        self.has_batches = steps.has_batches(statement.bound, change, is_observed=statement.is_observed)
         depends_on_earlier = isinstance(change, Merge) or (isinstance(change, Insert) and change.conflict is not None)
         self.writes_singly = statement.is_observed or depends_on_earlier or self.has_one_row
         self.writes_singly |= statement.bound.setting_changes == "expected"
@@ -123,13 +127,42 @@ class ChangeCompiler:
             *["changed = {}"] * bool(self.checks),
             *lines,
         ]
-        self.frame.lines += [] if self.statement.in_batches else self._checking()
         if self.target:
             self.frame.add(f"statement.end({self.target})")
         return self.result
 
-    def _checking(self) -> list[str]:
-        return [f"{check}(txn, {self.store}, changed)" for check in self.checks]
+    def _flushing(self) -> list[str]:
+        return []
+
+    def _batches(self, head: str, body: list[str], *, has_seen: bool = False, writing: Sequence[str] = ()) -> list[str]:
+        """Run `body` for each batch of the loop `head`. Then run `writing` for all ``writes``, and check the keys."""
+        checks = [f"{check}(txn, {self.store}, changed)" for check in self.checks]
+        before, body = ["seen = set()"] * has_seen, body + self._flushing()
+        if not self.has_batches:
+            return [*before, *body, *writing, *checks]
+        state, after = self.statement, list[str]()
+        if steps.only_inserts(state.bound):  # The rows of a batch are still in memory.
+            body += ["statement.check_keys()"] if state.has_state else checks + ["changed = {}"] * bool(checks)
+            checks = []
+        events = ["statement.spill()"] * state.has_state
+        spilling = ["seen = bounded_keys(txn, seen)"] * has_seen + events
+        if writing or checks:
+            held = f"{'writes' if writing else '{}'}, changed"
+            before.append("aside = None")
+            spilling.append(f"aside = put_aside(txn, aside, {held})")
+            after.append(f"rest = (({held}),)")
+            for lines in filter(None, (writing and [*writing, *(f"if aside: {one}" for one in events)], checks)):
+                after += ["for writes, changed in taken_back(aside, rest) if aside else rest:", *indented([*lines])]
+        if self.change.returning and (self.module.spills or self.change is state.bound.change):
+            before.append("returned = None")
+            spilling.append(f"returned = spill_result(txn, returned, {self.result})")
+            after.append(f"if returned: {self.result} = spill_result(txn, returned, {self.result})")
+        test = "if type(found) is not list:" if writing else "if txn.has_spilled:"
+        return [*before, head, *indented(body + [test, *indented(spilling)] * bool(spilling)), *after]
+
+    def _target_batches(self, variable: str) -> str:
+        is_short = f"type({variable}) is list and len({variable}) <= {pending_rows.ONE_BATCH}"
+        return f"for {variable} in ({variable},) if {is_short} else target_batches(txn, {self.store}, {variable}):"
 
     def _loop(self, head: str, body: list[str]) -> list[str]:
         return [head, *indented(body if self.has_one_row else [YIELD_LINE, *body])] if body else []
@@ -138,28 +171,19 @@ class ChangeCompiler:
 
     def _insert(self, change: Insert) -> list[str]:
         source, nullable = self._source(change), [one.nullable for one in output_columns(change.source)]
-        lines, body = [f"rows = {source}"], self._accepting("INSERT", nullable)
-        if self.statement.in_batches:
-            return self._insert_batches(change, source, body)
+        body, has_seen = self._accepting("INSERT", nullable), False
         if change.conflict is not None and not change.row.is_view:
-            return lines + self._upsert(change.conflict, body)
-        if self.writes_singly:
-            return lines + self._loop("for row in rows:", body + self._writing_row("INSERT"))
-        lines += self._collecting(body + self._testing("view", "INSERT") + self._returning("INSERT"))
-        return [*lines, *self._counting("rows"), *self._inserting("rows")]
-
-    def _insert_batches(self, change: Insert, source: str, accepting: list[str]) -> list[str]:
-        spilling = ["if txn.is_bulk:", "    statement.spill_events()"]
-        if self.writes_singly:
-            body = self._loop("for row in rows:", accepting + self._writing_row("INSERT") + spilling) + self._checking()
+            has_seen = change.conflict.new_row is not None and not (self.has_one_row or self.statement.bound.is_batch)
+            body = self._upsert(change.conflict, body, may_repeat=has_seen)
+        elif self.writes_singly:
+            body = self._loop("for row in rows:", body + self._writing_row("INSERT"))
         else:
-            body = self._collecting(accepting + self._testing("view", "INSERT"))
-            body += [f"{self.result} += len(rows)", *self._inserting("rows")]
-            body += ["statement.check_keys()", *spilling] if self.statement.has_state else self._checking()
-        if self.on_demand:
-            return [f"rows = {source}", *body]
+            body = self._collecting(body + self._testing("view", "INSERT") + self._returning("INSERT"))
+            body += [*self._counting("rows"), *self._inserting("rows")]
         reads = self.writes_singly or steps.reads_tables((change.source,)) or any(called_routines(change.source))
-        return [f"for rows in source_batches(txn, {self.store}, {source}, {reads}):", *indented(body)]
+        head = f"for rows in source_batches(txn, {self.store}, rows, {reads}):"
+        head = self._target_batches("rows") if self.on_demand else head
+        return [f"rows = {source}", *self._batches(head, body, has_seen=has_seen)]
 
     def _source(self, change: Insert) -> str:
         source, frame = change.source, self.frame
@@ -167,7 +191,7 @@ class ChangeCompiler:
             return f"({self.rows.new_row(source.rows[0], frame)},)"
         if self.on_demand:
             return self.rows.iterators.iterator(source, frame)
-        if self.statement.in_batches:
+        if self.has_batches:
             return self.rows.on_demand(source, frame)
         if change.row.is_view or self.statement.bound.is_batch:
             return self.rows.rows(source, frame)
@@ -179,13 +203,12 @@ class ChangeCompiler:
             return ["proposed, rows = rows, []", *self._loop("for row in proposed:", [*body, "rows.append(row)"])]
         return self._loop("for row in rows:", body)
 
-    def _upsert(self, conflict: OnConflict, accepting: list[str]) -> list[str]:
+    def _upsert(self, conflict: OnConflict, accepting: list[str], *, may_repeat: bool) -> list[str]:
         mode, inserting = (
             steps.conflict_mode(conflict, self.module.database.table(self.change.row.table.name)),
             self._writing_row("INSERT"),
         )
         updating = self._updating_conflict(conflict)
-        may_repeat = bool(updating) and not (self.has_one_row or self.statement.bound.is_batch)
         if may_repeat:
             inserting.append("seen.update(keys)")
             updating = ["if key in seen:", "    conflicts_twice()", *updating, f"seen.add({self.new_key})"]
@@ -195,7 +218,7 @@ class ChangeCompiler:
             *indented(inserting),
         ]
         body += ["else:", *indented(updating)] if updating else []
-        lines = ["seen = set()"] * may_repeat
+        lines = []
         if (
             self.on_demand
             or steps.has_before_triggers(self.change, "INSERT")
@@ -228,22 +251,26 @@ class ChangeCompiler:
 
     def _update_or_delete(self, change: Update | Delete, found: TargetRows) -> list[str]:
         (event,), keeps_old = events_of(change), self.statement.has_state or bool(self.checks)
-        lines, body = [], [f"key = {found.key}"]
+        head, body = self._target_batches("found"), [f"key = {found.key}"]
         if keeps_old or (change.returning and event == "DELETE"):
             body.append(f"old = {found.old}")
         values = change.new_row if isinstance(change, Update) else ()
         computing = self._computing(event, values, change.target_rel, self.frame)
-        if change.may_repeat and not change.row.is_view:  # As in PostgreSQL, SET is computed for every joined row.
-            lines.append("seen = set()")
+        has_seen = change.may_repeat and not change.row.is_view
+        if has_seen:  # As in PostgreSQL, SET is computed for every joined row.
             body += [computing.pop(0)] if values else []
             computing = ["if key in seen:", "    continue", *computing, "seen.add(key)"]
         body += computing
         if self.writes_singly:
-            return lines + self._loop(found.loop, body + self._writing_row(event))
+            return self._batches(head, self._loop(found.loop, body + self._writing_row(event)), has_seen=has_seen)
         body += self._testing("view", event)
         body += [*self._returning(event), f"writes[key] = {_new(event)}", *["changed[key] = old"] * keeps_old]
-        lines += ["writes, changed = {}, {}", *self._loop(found.loop, body)]
-        return [*lines, *self._counting("writes"), self._changing(event, "writes", "changed")]
+        start = "writes = {}" if self.checks else "writes, changed = {}, {}"
+        body = self._loop(found.loop, body)
+        writing = [*self._counting("writes"), self._changing(event, "writes", "changed")]
+        if self.module.reader == "txn" and steps.reads_tables((values, change.returning)):  # They must see no write.
+            return [start, *self._batches(head, body, has_seen=has_seen, writing=writing)]
+        return self._batches(head, [start, *body, *writing], has_seen=has_seen)
 
     def _merge(self, change: Merge, found: TargetRows) -> list[str]:
         body: list[str] = []
@@ -256,7 +283,7 @@ class ChangeCompiler:
                     once = ["if key in seen:", "    merges_twice()", *lines, "seen.add(key)"]
                     lines = [target, *(lines if change.row.is_view else once)]
                 body += [f"if action == {number}:", *indented(lines)]
-        return ["seen = set()", *self._loop(found.loop, body or ["pass"])]
+        return self._batches(self._target_batches("found"), self._loop(found.loop, body or ["pass"]), has_seen=True)
 
     # The steps of a row
 
@@ -338,7 +365,7 @@ class ChangeCompiler:
         return [*lines, f"{self.result}.append({self.rows.tuple_of(returning.exprs, frame)})"]
 
     def _counting(self, batch: str) -> list[str]:
-        return [] if self.change.returning else [f"{self.result} = len({batch})"]
+        return [] if self.change.returning else [f"{self.result} += len({batch})"]
 
 
 def _new(event: str) -> str:

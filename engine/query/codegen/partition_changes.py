@@ -49,9 +49,8 @@ class PartitionChangeCompiler(ChangeCompiler):
             f"{self.writer} = {bind('PartitionWriter', PartitionWriter)}(statement, {bind('routing', self.routing)})"
         )
 
-    def _checking(self) -> list[str]:
-        flushing = [f"{self.writer}.flush()"] * self.routing.is_buffered
-        return flushing + ["statement.check_keys()"] * self.statement.in_batches
+    def _flushing(self) -> list[str]:
+        return [f"{self.writer}.flush()"] * self.routing.is_buffered
 
     def _searching(self, function: str, conflict: OnConflict, arguments: str) -> str:
         dictionary, table = self.module.database.dictionary, self.change.row.table

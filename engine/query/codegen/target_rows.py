@@ -36,6 +36,8 @@ class TargetRows:
         self._is_volatile = is_volatile
         self._streams, self._module, self._change, self._on_demand = streams, streams.module, change, on_demand
         frame = self._frame = streams.module.root
+        is_listed = has_one_row(change.source) or (isinstance(change.source, Scan) and not self._module.reads_disk)
+        self._may_spill = not (is_listed or on_demand or change.row.is_view)
         if not isinstance(change, Merge):
             streams.scans.expect_change(change.source)
         clauses = streams.stream(change.source, frame, once=on_demand)
@@ -69,7 +71,10 @@ class TargetRows:
             self._frame.lines += ["found = []", *nested_loops(steps, [f"found.append(({self._item}))"])]
         else:
             items = f"({self._item}) {self._streams.joined(clauses + choosing)}"
-            self._frame.add(f"found = ({items})" if self._on_demand else f"found = [{items}]")
+            if self._may_spill:
+                self._frame.add(f"found = all_found(txn, {self._module.store(self._change.row.table.name)}, ({items}))")
+            else:
+                self._frame.add(f"found = ({items})" if self._on_demand else f"found = [{items}]")
 
     def _choosing(self, change: Merge) -> str:
         """Source of the number of the first WHEN clause that applies, or of None if there is nothing to do."""
@@ -98,6 +103,8 @@ class TargetRows:
         call = f"{function}(txn, {table}, found, {keys}, {self._mode(scan)}, {module.reader}.snapshot, recheck)"
         if not has_one_row(change.source) and (self._on_demand or self._is_volatile):
             call = f"in_batches(lambda found: {call}, found, {not self._on_demand})"
+        elif self._may_spill:
+            call = f"all_locked(txn, lambda found: {call}, found)"
         if isinstance(change, Merge) and isinstance(join := change.source, Join) and join.kind == "full":
             return [
                 "unmatched = []",

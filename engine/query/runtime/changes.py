@@ -2,7 +2,9 @@
 
 from typing import Final, NoReturn
 
-from exdbsql.engine.txn.large.pending_rows import source_batches
+from exdbsql.engine.query.runtime.large_changes import all_found, all_locked, put_aside, spill_result, taken_back
+from exdbsql.engine.txn.large.backlog import bounded_keys
+from exdbsql.engine.txn.large.pending_rows import source_batches, target_batches
 from exdbsql.engine.txn.row_locks import in_batches, lock_found
 from exdbsql.engine.txn.writes.conflicts import find_conflict, lock_proposed
 from exdbsql.engine.txn.writes.references import check_references
@@ -42,18 +44,10 @@ def write_check_violation(kind: str, name: str, table: str) -> NoReturn:
     raise ProgrammingError(message, sqlstate=INSUFFICIENT_PRIVILEGE)
 
 
-_STEPS: Final = (
-    lock_found,
-    in_batches,
-    lock_proposed,
-    find_conflict,
-    source_batches,
-    insert_rows,
-    check_keys,
-    check_references,
-    Statement,
-)
+_STEPS: Final = lock_found, in_batches, lock_proposed, find_conflict, insert_rows, check_keys, check_references
+_BOUNDS: Final = all_found, all_locked, source_batches, target_batches, put_aside, taken_back, spill_result
 
 NAMES: Final[dict[str, object]] = {
-    one.__name__: one for one in (*_STEPS, merges_twice, conflicts_twice, write_check_violation)
+    one.__name__: one
+    for one in (*_STEPS, *_BOUNDS, bounded_keys, Statement, merges_twice, conflicts_twice, write_check_violation)
 }

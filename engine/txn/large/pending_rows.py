@@ -1,4 +1,4 @@
-"""Holds the rows that a statement has read or computed, and has yet to insert."""
+"""Holds the rows that a statement has read or computed, and has yet to write."""
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, islice
@@ -18,7 +18,10 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
 
 BATCH_BYTES: Final = 1 << 20
+ONE_BATCH: Final = 128
+"""A list of up to so many target rows is not divided."""
 _FIRST_ROWS: Final = 16
+_MOST_ROWS: Final = 512
 
 
 class PendingRows:
@@ -79,6 +82,19 @@ def sized_batches(rows: Iterable[Row], measure: Measure) -> Iterator[tuple[list[
     while batch := list(islice(rest, count)):
         yield batch, (size := sampled_size(batch, measure))
         count = min(BATCH_ROWS, BATCH_BYTES * len(batch) // (size + 1) + 1)
+
+
+def target_batches(txn: Transaction, store: TableStore, items: Iterable[Any]) -> Iterator[Iterable[Any]]:
+    """Divide the items of a change into batches that write about `BATCH_BYTES`. No item is read before its turn."""
+    if not txn._database.placement.allows_disk(store.definition):
+        yield items
+        return
+    rest, count = iter(items), min(_FIRST_ROWS, ONE_BATCH)
+    for first in rest:
+        before = sum(overlay.size for overlay in txn.by_table.values())
+        yield chain((first,), islice(rest, count - 1))
+        size = sum(overlay.size for overlay in txn.by_table.values()) - before
+        count = min(_MOST_ROWS, 1 + BATCH_BYTES * count // size if size > 0 else ONE_BATCH)
 
 
 def source_batches(txn: Transaction, store: TableStore, rows: Iterable[Row], reads: bool) -> Iterator[list[Row]]:

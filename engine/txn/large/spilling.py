@@ -2,10 +2,9 @@
 
 A transaction is *bulk* once it has written `BULK_BYTES` to spilled buffers. From then on:
 
-1. It locks no new keys and unique values. The commit finds a collision, as it does without waiting locks.
-2. It locks all rows of a referenced table instead of very many.
-3. READ COMMITTED does not run its statements again after a conflict.
-4. SERIALIZABLE counts very many reads of one table as a scan.
+1. It locks no new values of exclusion constraints, and without waiting locks no new keys. The commit finds a collision.
+2. Optimistic READ COMMITTED does not run its statements again after a conflict.
+3. SERIALIZABLE counts very many reads of one table as a scan.
 """
 
 from collections.abc import Callable, Iterable
@@ -27,7 +26,7 @@ if TYPE_CHECKING:
 
 BULK_BYTES: Final = 1 << 20
 MOST_KEYS: Final = 20_000
-"""The limit of rules 2 and 4."""
+"""The limit of rule 3, and of other keys that a transaction keeps in memory."""
 
 UNMEASURED_ROWS: Final = 32
 """Without a memory limit, a buffer is measured only after it has gained more keys."""

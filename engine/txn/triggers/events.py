@@ -6,10 +6,11 @@ a referential action changes join the end of the queue. An AFTER STATEMENT event
 
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.large.backlog import Backlog
 from exdbsql.engine.txn.routine_host import TriggerFunction
 from exdbsql.engine.txn.triggers import deferred
 from exdbsql.engine.txn.triggers.relations import CompiledTrigger, EventTriggers
@@ -34,7 +35,7 @@ class Transition:
         statement_event: the AFTER STATEMENT event that is to fire.
     """
 
-    __slots__ = ("functions", "is_closed", "new_rows", "old_rows", "statement_event")
+    __slots__ = ("_spilled", "functions", "is_closed", "new_rows", "old_rows", "statement_event")
 
     def __init__(self) -> None:
         self.old_rows: list[Row] = []
@@ -42,13 +43,24 @@ class Transition:
         self.is_closed = False
         self.statement_event: Events | None = None
         self.functions: dict[CompiledTrigger, TriggerFunction] = {}
+        self._spilled: tuple[Backlog, ...] = ()
+
+    def spill(self, txn: "Transaction") -> tuple[Backlog, ...]:
+        """Move the old and the new rows to disk, and return both tables."""
+        if (self.old_rows or self.new_rows) and not self.is_closed:
+            self._spilled = self._spilled or (Backlog(txn), Backlog(txn))
+            for table, rows in zip(self._spilled, (self.old_rows, self.new_rows), strict=True):
+                table.add([(None, rows)])
+                rows.clear()
+        return self._spilled
 
     def function(self, txn: "Transaction", trigger: CompiledTrigger) -> TriggerFunction:
         """The function of a trigger, with its transition tables."""
         function = self.functions.get(trigger)
         if function is None:
             definition = trigger.call.trigger
-            named = ((definition.old_table, self.old_rows), (definition.new_table, self.new_rows))
+            both: Any = self.spill(txn) if self._spilled else (self.old_rows, self.new_rows)
+            named = ((definition.old_table, both[0]), (definition.new_table, both[1]))
             tables = {name: rows for name, rows in named if name is not None}
             self.is_closed |= bool(tables)
             function = self.functions[trigger] = trigger.function(txn, tables)

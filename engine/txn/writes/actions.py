@@ -4,7 +4,7 @@ An action is a change of the referencing table, and fires its triggers. As in Po
 Tables whose keys are not enforced get waivers instead (:mod:`exdbsql.engine.txn.waivers`).
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -53,8 +53,10 @@ def run_after(statement: "Statement", events: Events, store: TableStore) -> None
                         _act(statement, reference, gone, deletes=new is None)
             elif gone := _gone(reference, part):
                 _act(statement, reference, gone, deletes=triggers.event == "DELETE")
-        if outgoing:
-            statement.checks.append(partial(_check_written, statement, store, part))
+        if outgoing:  # As in PostgreSQL, a row that was written before is checked even if it keeps its references.
+            rewritten = statement.rewritten.get(store, ())
+            changed = {key: None if key in rewritten else old for key, old, _, _ in part}
+            statement.checks.append((check_references, store, changed))
         if statement.fires_triggers:
             statement.run_checks()
         if triggers.after_row:
@@ -81,6 +83,18 @@ def _may_go_singly(incoming: Sequence[Reference], rows: Sequence[RowEvent]) -> b
     return True
 
 
+def awaits_later_rows(txn: Transaction, events: Events, unplaced: Collection[TableStore]) -> bool:
+    """Whether an updated row has taken a referenced value that a later row must free. See `_may_go_singly`."""
+    store = events.store
+    for reference in txn.links.incoming.get(store, ()) if store and events.triggers.event == "UPDATE" else ():
+        if reference.key.on_update is ReferentialAction.CASCADE:
+            index = reference.parents.index
+            for value in map(index.value_of, filter(None, _gone(reference, events.rows).values())):
+                if store in unplaced or not (index.is_null(value) or len([*txn.seek(index, value)]) < 2):
+                    return True
+    return False
+
+
 def _gone(reference: Reference, rows: Sequence[RowEvent]) -> Gone:
     read = reference.parent_value
     return {
@@ -101,12 +115,6 @@ def _is_respelled(reference: Reference, old: Row, new: Row) -> bool:
     )
 
 
-def _check_written(statement: "Statement", store: TableStore, rows: Sequence[RowEvent]) -> None:
-    """As in PostgreSQL, a row that the transaction has written before is checked even if it keeps its references."""
-    rewritten = statement.rewritten.get(store, ())
-    check_references(statement.txn, store, {key: None if key in rewritten else old for key, old, _, _ in rows})
-
-
 def _act(statement: "Statement", reference: Reference, gone: Gone, *, deletes: bool) -> None:
     txn, key = statement.txn, reference.key
     action = key.on_delete if deletes else key.on_update
@@ -114,7 +122,7 @@ def _act(statement: "Statement", reference: Reference, gone: Gone, *, deletes: b
         waive(txn, reference, gone)
     elif action is ReferentialAction.NO_ACTION:
         if not txn.deferral.is_deferred(key):
-            statement.checks.append(partial(check_children, txn, reference, gone))
+            statement.checks.append((check_children, reference, gone))
         elif not deletes and key.on_delete is not ReferentialAction.NO_ACTION:
             txn.defers_key_change = True  # The commit could take this UPDATE for a DELETE.
     elif action is ReferentialAction.RESTRICT:
@@ -130,7 +138,7 @@ def _act(statement: "Statement", reference: Reference, gone: Gone, *, deletes: b
         else:
             change()
         if may_leave_rows:  # A BEFORE trigger may have kept a row, and the default may be the removed value.
-            statement.checks.append(partial(check_children, txn, reference, gone))
+            statement.checks.append((check_children, reference, gone))
 
 
 def _other_owner(txn: Transaction, store: TableStore, *, runs_code: bool) -> str | None:
@@ -177,7 +185,7 @@ def _act_on_partitions(
     """The table that declares the key acts for all its copies, because a row may move between their leaves."""
     txn = statement.txn
     if action is ReferentialAction.SET_DEFAULT or statement.has_triggers(reference.child):
-        statement.checks.append(partial(check_children, txn, reference, gone))
+        statement.checks.append((check_children, reference, gone))
     table = txn.dictionary.tables[reference.child.name]
     if original_of(table, reference.key.name, "foreign key") is None:
         function = _change_children if table.partition_key is None else _change_leaves

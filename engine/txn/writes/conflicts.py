@@ -9,11 +9,10 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.exclusions import seen_conflict
 from exdbsql.engine.txn.lock_needs import NewValues, new_values, rows_of, value_lock
-from exdbsql.engine.txn.row_locker import Need
+from exdbsql.engine.txn.row_locker import NEW_KEY, Need
 from exdbsql.engine.txn.row_locks import catch_up, changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import newer_holders
-from exdbsql.schema.base.lock_modes import REPLACED
 from exdbsql.schema.base.preemption import give_way, preempted
 
 _LARGEST_BATCH: Final = 1024
@@ -74,7 +73,7 @@ def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], ro
     needs: list[Need] = [(rows_of(store), existing, mode)] if existing else []
     keys, values = _new_keys(txn, store, new) if new else ([], [])
     if new:
-        needs += [(rows_of(store), keys, REPLACED), *starmap(value_lock, values)]
+        needs += [(rows_of(store), keys, NEW_KEY), *starmap(value_lock, values)]
     locker = txn.locker
     locker.settle()
     position = locker.position

@@ -13,7 +13,6 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.deferral import named_constraints
 from exdbsql.engine.txn.foreign_key_checks import left_behind, orphaned_values
 from exdbsql.engine.txn.foreign_keys import Reference, Value
-from exdbsql.engine.txn.large.spilling import MOST_KEYS
 from exdbsql.engine.txn.lock_needs import row_changes, rows_of
 from exdbsql.engine.txn.row_locks import catch_up, changed_rows, lock_rows
 from exdbsql.engine.txn.transaction import Transaction
@@ -75,11 +74,7 @@ def _check_values(txn: Transaction, reference: Reference, values: Iterable[Value
             raise reference.missing_parent(value)
     if locks and found and txn.is_shared(reference.parent):
         needs = [(rows_of(reference.parent), found, KEY_SHARE)]
-        if txn.is_bulk:
-            txn.locker.lock_many(needs, MOST_KEYS)
-            _verify_parents(txn, reference, found)
-        else:
-            txn.locker.lock_soon(needs, partial(_verify_parents, txn, reference, found))
+        txn.locker.lock_soon(needs, partial(_verify_parents, txn, reference, found))
 
 
 def _verify_parents(txn: Transaction, reference: Reference, found: dict[Key, Value]) -> None:

@@ -24,7 +24,7 @@ from exdbsql.engine.txn.lock_needs import (
     value_lock,
 )
 from exdbsql.engine.txn.reads import Reads
-from exdbsql.engine.txn.row_locker import Need
+from exdbsql.engine.txn.row_locker import NEW_KEY, Need
 from exdbsql.engine.txn.row_locks import catch_up, lock_rows
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction
@@ -66,10 +66,7 @@ def insert_rows(txn: Transaction, store: TableStore, rows: Sequence[Row]) -> Cha
         _await_free_keys(txn, store, [*map(key_of, rows)])
     txn.write(store, writes)
     if txn.takes_locks and key_of is not None and keys and txn.is_shared(store):
-        if txn.is_bulk and txn.by_table[store].is_spilled:
-            _verify_keys(txn, store, keys)
-        else:
-            txn.locker.lock_soon([(rows_of(store), keys, REPLACED)], partial(_verify_keys, txn, store, keys))
+        txn.locker.lock_soon([(rows_of(store), keys, NEW_KEY)], partial(_verify_keys, txn, store, keys))
     return keys
 
 
@@ -137,7 +134,7 @@ def _lock_values(
     needs: list[Need] = []
     if index.unique and not index.is_computed and (rekeyed := [*filter(changed.get, values)]):
         needs.append((rows_of(index.store), rekeyed, REPLACED))
-    if txn.is_bulk and txn.by_table[index.store].is_spilled:
+    if txn.is_bulk and not index.unique and txn.by_table[index.store].is_spilled:
         txn.locker.lock(needs)
         _verify_values(txn, index, [] if is_deferred else new)
     elif is_deferred:  # The check waits at the commit. Until then, a free value is locked so that others wait.

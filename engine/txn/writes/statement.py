@@ -4,27 +4,29 @@
 2. `before_row` fires the BEFORE ROW triggers. `insert`, `change` or `write_row` then writes rows and queues their events.
 3. `finish` checks unique keys, so ``UPDATE t SET k = k + 1`` may create transient duplicates.
 4. It then runs the AFTER step of the queued events (:mod:`.actions`).
+
+Between batches of rows, `spill` moves the work of steps 3 and 4 to disk.
 """
 
+from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from itertools import repeat
-from typing import NamedTuple, Self
+from typing import Any, NamedTuple, Self
 
 from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.large.pending_rows import BATCH_BYTES
-from exdbsql.engine.txn.large.spilling import measure_of
+from exdbsql.engine.txn.large.backlog import Backlog, Keys, Part, bounded_keys, room_for
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locks import catch_up
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers import deferred
 from exdbsql.engine.txn.triggers.events import Events, RowEvent, Transition, applying, fire
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS, EventTriggers, RelationTriggers
-from exdbsql.engine.txn.writes.actions import run_after
+from exdbsql.engine.txn.writes.actions import awaits_later_rows, run_after
 from exdbsql.engine.txn.writes.rows import Changed, check_keys, insert_rows
-from exdbsql.engine.txn.writes.spilled_events import SpilledEvents
 from exdbsql.schema.base.lock_modes import REPLACED
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import OperationalError
@@ -46,6 +48,15 @@ class Target(NamedTuple):
     columns: tuple[str, ...] = ()
 
 
+class _Spilled(NamedTuple):
+    """The earlier entries of the lists of a `Statement`."""
+
+    unplaced: Backlog
+    unchecked: Backlog
+    queue: Backlog
+    checks: Backlog
+
+
 class Statement:
     """One run of a statement. One that may call routines uses it as a context manager.
 
@@ -54,14 +65,16 @@ class Statement:
         names: the relation of each change. Of several changes to one row, only the first applies.
 
     Attributes:
-        checks: the pending checks of foreign keys. Without triggers, they wait until all actions have run.
+        checks: the pending checks of foreign keys, with their arguments. Without triggers, they follow all actions.
         rewritten: the updated rows that the transaction had written before.
         moved: the new versions of the referenced rows that have left a partition, by their former place.
     """
 
     _open: Events | None = None
-    _earlier: SpilledEvents | None = None
+    _spilled: _Spilled | None = None
     _unspilled = 0
+    _latest: Sequence[RowEvent] = ()
+    _keeps_events = False
     moved: dict[tuple[TableStore, Key], Row] | None = None
 
     def __init__(
@@ -69,14 +82,14 @@ class Statement:
     ) -> None:
         self.txn = txn
         self.fires_triggers = relations is not None
-        self.checks: list[Callable[[], None]] = []
-        self.rewritten: dict[TableStore, set[Key]] = {}
+        self.checks: list[tuple[Callable[[Transaction, Any, Changed], None], Any, Changed]] = []
+        self.rewritten: dict[TableStore, Keys] = {}
         self._relations, self._names = relations or {}, names
         self._transitions: dict[tuple[str, Event], Transition] = {}
-        self._queue: list[Events] = []
+        self._queue: deque[Events] = deque()
         self._unchecked: dict[TableStore, Changed] = {}
-        self._unplaced: list[tuple[TableStore, list[Row], list[Key | None]]] = []
-        self._changed: set[tuple[TableStore, Key]] | None = set() if len(names) > 1 else None
+        self._unplaced: list[tuple[TableStore, Sequence[tuple[Any, Key | None]]]] = []
+        self._changed: Keys | None = set() if len(names) > 1 else None
 
     def __enter__(self) -> Self:
         txn = self.txn
@@ -151,7 +164,7 @@ class Statement:
         """Fire the BEFORE or INSTEAD OF triggers. Return the row to write or delete, or None to skip it."""
         txn = self.txn
         if store is not None and old is not None:
-            if self._changed is not None and (store, key) in self._changed:
+            if self._changed is not None and (store.definition.id, key) in self._changed:
                 return None
             if triggers.before_row:
                 self._check_unchanged(store, key, old, "updated")
@@ -172,7 +185,7 @@ class Statement:
         """Replace or delete a row that has passed `before_row`."""
         self._check_unchanged(store, key, old, "deleted" if new is None else "updated")
         if self._changed is not None:
-            self._changed.add((store, key))
+            self._changed.add((store.definition.id, key))
         self.change(triggers, store, {key: new}, {key: old})
 
     def _may_be_copy(self, store: TableStore, key: Key, current: Row | None) -> bool:
@@ -231,13 +244,15 @@ class Statement:
             txn.locker.lock_soon([(rows_of(store), removed, REPLACED)], lambda: None)
         if moved:
             origins = txn.replace_origins(store, {keys[at]: None for at in moved})
-            self._unplaced.append((store, [row for at in moved if (row := rows[at]) is not None], origins))
+            self._unplaced.append((store, [(rows[at], origin) for at, origin in zip(moved, origins, strict=True)]))
             if not any(txn.get_each(store, [new_keys[at] for at in moved])):  # Otherwise a later row may free the key.
                 self._place(*self._unplaced.pop())
         self._queue_rows(triggers, store, zip(new_keys, olds.values(), rows, repeat(None)))
+        self._unspilled += len(rows)
 
-    def _place(self, store: TableStore, rows: list[Row], origins: list[Key | None]) -> None:
-        """Write updated rows under their new primary keys."""
+    def _place(self, store: TableStore, moved: Sequence[tuple[Row, Key | None]]) -> None:
+        """Write updated rows, which come with their origins, under their new primary keys."""
+        rows, origins = zip(*moved, strict=True)
         keys = insert_rows(self.txn, store, rows)
         self.txn.replace_origins(store, dict(zip(keys, origins, strict=True)))
         self._unchecked.setdefault(store, {}).update(keys)
@@ -258,6 +273,7 @@ class Statement:
         ):
             last = self._open = Events(triggers, transition, store, [])
             self._queue.append(last)
+            self._latest = last.rows
         last.rows.extend(events)
 
     def capture(self, triggers: EventTriggers, old: Row | None, new: Row | None) -> None:
@@ -273,14 +289,50 @@ class Statement:
             self.moved = {}
         self.moved[store, key] = new
 
-    def spill_events(self) -> None:
-        """Move the queued events out of memory, if they are many. The statement must only insert."""
-        if (last := self._open) is None or last.store is None or not last.rows:
+    # Spilling
+
+    def spill(self) -> None:
+        """Move the pending work to disk, if it is large."""
+        txn = self.txn
+        if self._unspilled <= room_for(txn, (event[:3] for event in reversed(self._latest))):
             return
-        if self._unspilled * measure_of(last.store)([last.rows[-1][2] or ()]) >= BATCH_BYTES // 8:
-            self._earlier = self._earlier or SpilledEvents(self.txn, last.store)
-            self._earlier.add(self._queue)
-            self._queue, self._open, self._unspilled = [], None, 0
+        spilled = self._spilled = self._spilled or _Spilled(*(Backlog(txn) for _ in _Spilled._fields))
+        unplaced = {store for store, _ in self._unplaced}
+        self._keeps_events = self._keeps_events or any(awaits_later_rows(txn, one, unplaced) for one in self._queue)
+        if not self._keeps_events:
+            spilled.queue.add(map(self._as_part, self._queue))
+            self._queue.clear()
+            self._open = None
+        spilled.unplaced.add(self._unplaced)
+        spilled.unchecked.add((store, keys.items()) for store, keys in self._unchecked.items())
+        spilled.checks.add(((check, subject), rows.items()) for check, subject, rows in self.checks)
+        self._unplaced, self._unchecked, self.checks, self._unspilled = [], {}, [], 0
+        self.rewritten = {store: bounded_keys(txn, keys) for store, keys in self.rewritten.items()}
+        self._changed = self._changed and bounded_keys(txn, self._changed)
+        for transition in self._transitions.values():
+            transition.spill(txn)
+
+    def _as_part(self, events: Events) -> Part:
+        """The spilled form of events. It omits those that have no trigger to fire and no foreign key to enforce."""
+        triggers, _, store, rows = events
+        if store is None:  # `after_statement` may still withdraw it.
+            return partial(fire, self.txn, events, rows), [None] * len(rows)
+        links, every = self.txn.links, triggers.after_row
+        is_parent = triggers.event != "INSERT" and store in links.incoming
+        if not (every or is_parent or (triggers.event != "DELETE" and store in links.outgoing)):
+            return None, ()
+        return events[:3], [(key, old, new, some and [*map(every.index, some)]) for key, old, new, some in rows]
+
+    def _run_spilled(self, queue: Backlog) -> None:
+        for label, items in queue.drain():
+            if callable(label):
+                label()
+                continue
+            triggers, transition, store = label
+            rows = [(key, old, new, some and [triggers.after_row[at] for at in some]) for key, old, new, some in items]
+            run_after(self, Events(triggers, transition, store, rows), store)
+            self._latest, self._unspilled = rows, self._unspilled + len(rows)
+            self.spill()
 
     # The end
 
@@ -290,14 +342,22 @@ class Statement:
             catch_up(self.txn)
         while self._unplaced:
             self._place(*self._unplaced.pop())
+        if (spilled := self._spilled) is not None:
+            for store, moved in spilled.unplaced.drain():
+                self._place(store, moved)
+                spilled.unchecked.add([(store, self._unchecked.pop(store).items())])
+            for store, items in spilled.unchecked.drain():
+                check_keys(self.txn, store, dict(items))
         for store, keys in self._unchecked.items():
             check_keys(self.txn, store, keys)
         self._unchecked.clear()
 
     def run_checks(self) -> None:
         """Run the pending `checks`."""
-        for check in self.checks:
-            check()
+        for (check, subject), items in self._spilled.checks.drain() if self._spilled else ():
+            check(self.txn, subject, dict(items))
+        for check, subject, rows in self.checks:
+            check(self.txn, subject, rows)
         self.checks.clear()
 
     def finish(self) -> None:
@@ -306,14 +366,14 @@ class Statement:
         self.check_keys()
         if self.fires_triggers:
             deferred.check_memory(txn, sum(len(events.rows) for events in self._queue))
-        if self._earlier is not None:
-            for events, store in self._earlier.read():
-                run_after(self, events, store)
-                self.run_checks()
-        for events in self._queue:  # Actions append to it.
+        while True:  # Actions append to the queue, and may spill it.
+            if self._spilled is not None:
+                self._run_spilled(self._spilled.queue)
+            if not self._queue:
+                break
             if preempted:
                 give_way()
-            if events is self._open:
+            if (events := self._queue.popleft()) is self._open:
                 self._open = None
             if events.store is None:
                 fire(txn, events, events.rows)

@@ -6,7 +6,7 @@ An optimistic commit takes locks only on *guarded* tables and rows, which anothe
 import random
 import weakref
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from math import inf
 from time import monotonic
@@ -23,10 +23,8 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import changes_of
-from exdbsql.engine.txn.large.spilling import MOST_KEYS
 from exdbsql.engine.txn.lock_needs import commit_needs, deferred_needs, rows_of
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
-from exdbsql.engine.txn.row_locker import Need
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY
@@ -154,10 +152,8 @@ class SessionLocks(StatementLocks):
         """With waiting locks, take those of the deferred checks."""
         if self.waits:
             needs = (need for store, _ in changes_of(transaction) for need in deferred_needs(transaction, store))
-            self._lock_for(transaction, needs)
-
-    def _lock_for(self, transaction: Transaction, needs: Iterable[Need]) -> bool:
-        return self.lock_many(needs, MOST_KEYS) if transaction.is_bulk else self.lock(needs)
+            for some in zip(needs) if transaction.is_bulk else (needs,):
+                self.lock(some)
 
     def before_commit(self, transaction: Transaction) -> None:
         """Take the locks that a commit needs. Call it before every commit, if `guarded`.
@@ -194,7 +190,7 @@ class SessionLocks(StatementLocks):
             own = self._held_keys(space, PRIORITY)
             if ALL in own or own.issuperset(keys) or not (locks_all or is_guarded(guarded, space, keys)):
                 continue
-            if not self._lock_for(transaction, [(space, keys, _COMMIT_MODES.get(mode, COMMIT))]):
+            if not self.lock([(space, keys, _COMMIT_MODES.get(mode, COMMIT))]):
                 name = self._engine.tables_by_id[space[1]].name if space[1] in self._engine.tables_by_id else ""
                 raise self.locked(f"a row of table {name}", name, began)
 
@@ -280,7 +276,7 @@ class SessionLocks(StatementLocks):
     def end(self) -> None:
         """Release the locks after a commit has been applied, or after a rollback. Call it if `active`."""
         self.release()
-        self._queue, self.queued_by = [], None
+        self._queue, self.queued_by, self._key_count = [], None, 0
         if self.ids.is_used:
             self.ids.end()
         if self.notifications.pending:

@@ -7,6 +7,9 @@ In a cluster, the locks of new keys and referenced rows are queued, so that they
    queue before anything else can observe their outcome.
 3. If that INSERT reads the clock or a sequence, it leaves no lock on a referenced row. The next run must follow the
    commit of that row's holder. A wait for a new key either ends in an error, or its holder has not stored the key.
+
+A transaction with too many locks *escalates*: it locks all keys of a space. It still requests single keys and releases
+them at once, because the lock on all keys may have passed their holders (:mod:`exdbsql.cluster.locks.table`).
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -22,8 +25,9 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.large import spilling
 from exdbsql.engine.txn.lock_needs import rows_of
-from exdbsql.engine.txn.row_locker import Need, Space, is_written_by_others
+from exdbsql.engine.txn.row_locker import NEW_KEY, Need, Space, is_written_by_others
 from exdbsql.engine.txn.row_locks import changed_rows
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base import lock_modes as modes
@@ -38,6 +42,13 @@ _COVER_UPDATED: Final = modes.NO_KEY_UPDATE | modes.FOR_UPDATE | modes.REPLACED
 
 _COVER_KEY_SHARE: Final = _COVER_UPDATED | modes.UPDATED | SHARED
 """The locks that conflict with all that KEY_SHARE conflicts with."""
+
+_KEY_BYTES: Final = 256
+_SMALL_SHARE: Final = 100
+"""A space does not escalate while it has less than one in so many of the permitted locks."""
+_MOST_QUEUED: Final = 4096
+_LARGE_WRITER: Final = "", None
+"""A key that orders the writers that escalate in a table. Each could otherwise take a lock that the other needs next."""
 
 
 @lazy_dataclass()
@@ -57,7 +68,7 @@ class StatementLocks(LockOwner):
         failed_run: the `run` whose queued lock has last caused an error.
     """
 
-    __slots__ = ("_queue", "queued_by")
+    __slots__ = ("_key_count", "_most_keys", "_queue", "_queued_keys", "queued_by")
 
     def __init__(self, manager: LockManager, engine: Engine, running: Cancellation) -> None:
         super().__init__(manager, engine, running)
@@ -66,6 +77,8 @@ class StatementLocks(LockOwner):
         self.run: int | None = None
         self.failed_run: int | None = None
         self._queue: list[_Queued] = []
+        self._key_count = self._queued_keys = 0
+        self._most_keys = max(spilling.MOST_KEYS, engine.placement.spill_bytes // _KEY_BYTES)
         self._has_left_locks = False
 
     @property
@@ -73,30 +86,49 @@ class StatementLocks(LockOwner):
         """Whether the session is between statements, and has no queued lock. Any thread may ask."""
         return not (self._running.started or self._running.thread or self._queue)
 
-    def lock(self, needs: Iterable[Need], waits: bool = True) -> bool:
+    def lock(self, needs: Iterable[Need], waits: bool = True, escalates: bool = True) -> bool:
         """Take locks with one call of each lock table. Without `waits`, return False if one is busy; others may stay."""
         if self._queue:
             self.settle()
         local: list[LockRequest] = []
         remote: list[LockRequest] = []
         cluster = self.manager.cluster
-        for space, keys, mode in needs:
-            store = self._engine.tables_by_id.get(space[1])
+        for space, keys, wanted in needs:
+            store, mode = self._engine.tables_by_id.get(space[1]), wanted if wanted > 0 else -wanted
             if store is not None and (missing := self._missing(store, space, keys, mode)):
+                self._key_count += len(missing)
+                if self._key_count > self._most_keys and escalates and self._escalate(store, space, missing, wanted):
+                    position = self.position
+                    if not self.lock([(space, missing, mode)], waits, escalates=False):
+                        return False
+                    self.unlock_from(position)
+                    continue
                 requests = local if cluster is None or store.kind is not REPLICATED else remote
                 requests.append(LockRequest(self.owner, space, missing, mode, waits))
         if local and not self._acquire(self._local, local):
             return False
         return cluster is None or not remote or self._acquire(cluster, remote)
 
-    def lock_many(self, needs: Iterable[Need], most: int) -> bool:
-        """Like `lock`, but lock all rows of a table instead of holding more than `most` in one mode."""
-        for space, keys, mode in needs:
-            held = self._held_keys(space, mode)
-            escalates = bool(keys) and space[0] == "row" and len(held) > most
-            if not self.lock([(space, [ALL] if escalates else keys, mode)]):
-                return False
-        return True
+    def expect(self, count: int) -> None:
+        """Announce the locks of many rows, so that a lock on all rows can replace them from the start."""
+        if count > self._most_keys:
+            self._key_count += count
+
+    def _escalate(self, store: TableStore, space: Space, keys: Collection[Any], mode: int) -> bool:
+        """Lock all keys of a space in the place of some, or return False. That for new keys still admits updates."""
+        if (
+            space[0] == modes.EXCLUSION
+            or mode == modes.PROBE
+            or not self._engine.placement.allows_disk(store.definition)
+        ):
+            return False
+        needs: list[Need] = [(space, [ALL], KEY_SHARE if mode == NEW_KEY else mode)]
+        if abs(mode) & (modes.UPDATED | modes.REPLACED | modes.EXCLUSIVE):
+            needs.insert(0, (("unique", space[1]), [_LARGE_WRITER], modes.EXCLUSIVE))
+        is_small = (len(self._held_keys(space, abs(mode))) + len(keys)) * _SMALL_SHARE < self._most_keys
+        if is_small and any(self._missing(store, *need) for need in needs):
+            return False
+        return self.lock(needs, escalates=False)
 
     def _missing(self, store: TableStore, space: Space, keys: Collection[Any], mode: int) -> tuple[Any, ...]:
         """The keys that no lock of the transaction covers."""
@@ -127,11 +159,14 @@ class StatementLocks(LockOwner):
                     self.repeated = None  # rule 3
         self._queue.append(_Queued(needs, verify, self.run))
         self.queued_by, self.active = self.repeated, True
+        self._queued_keys += len(needs[-1][1])
+        if self._queued_keys > _MOST_QUEUED:
+            self.settle()
 
     def settle(self) -> None:
         """Take the queued locks, and verify them."""
         if queue := self._queue:
-            self._queue, self.queued_by = [], None
+            self._queue, self.queued_by, self._queued_keys = [], None, 0
             self._settle(queue)
             self.failed_run = None
 
@@ -194,7 +229,7 @@ class StatementLocks(LockOwner):
         if not self.waits and self._has_changed(transaction, store, keys, mode):
             return False
         position = self.position
-        if not self.lock([(space, keys, mode)], waits=False):
+        if not self.lock([(space, keys, mode)], waits=False, escalates=False):
             return False
         if not self.waits and self._has_changed(transaction, store, keys, mode):  # The last holder has just committed.
             self.unlock_from(position)

@@ -15,6 +15,7 @@ from exdbsql.schema.base.lock_modes import (
     ROW_EXCLUSIVE_LOCK,
     SHARED,
     UNREPORTED,
+    UPDATED,
 )
 
 SPACE = ("test",)
@@ -23,10 +24,11 @@ SPACE = ("test",)
 class Table(LockTable):
     def __init__(self):
         super().__init__()
-        self.outcomes = {}
+        self.outcomes, self.requests = {}, []
 
     def ask(self, session, keys, mode=EXCLUSIVE, **options):
         request = LockRequest((0, session), SPACE, set(keys), mode, **options)
+        self.requests.append(request)
         self.outcomes[session] = self.acquire([request])
         request.notify = lambda outcome: self.outcomes.update({session: outcome})
         return self.outcomes[session]
@@ -34,6 +36,20 @@ class Table(LockTable):
 
 def test_conflicts_are_symmetric():
     assert all(bool(CONFLICTS[a] & b) == bool(CONFLICTS[b] & a) for a in CONFLICTS for b in CONFLICTS)
+
+
+def test_single_rows_do_not_starve_a_request_for_all():
+    table = Table()
+    assert [table.ask(at, keys, UPDATED) for at, keys in enumerate(("a", [ALL], "b"))] == [GRANTED, WAITING, WAITING]
+    assert table.ask(0, "c", UPDATED) == GRANTED
+    table.release((0, 0))
+    assert (table.outcomes[1], table.outcomes[2]) == (GRANTED, WAITING)
+
+
+def test_a_request_for_all_passes_a_holder_that_waits_for_it_but_gets_none_of_its_rows():
+    table = Table()
+    steps = (0, "a"), (1, "b"), (1, "a"), (0, [ALL]), (0, "c"), (0, "b")
+    assert [table.ask(*step, UPDATED) for step in steps] == [GRANTED, GRANTED, WAITING, GRANTED, GRANTED, DEADLOCK]
 
 
 def test_shared_requests_do_not_starve_an_exclusive_one():
@@ -86,7 +102,10 @@ def test_random_requests_never_overlap_and_always_end():
             elif table.outcomes.get(session) != WAITING:
                 table.ask(session, rng.sample([*"abcde", ALL], rng.randint(1, 2)), rng.choice([SHARED, EXCLUSIVE]))
             held = list(table.held())
-            assert not any(a.owner != b.owner and a.conflicts(b.mode, b.keys) for a in held for b in held)
+            for a, b in ((a, b) for a in held for b in held if a.owner != b.owner and a.conflicts(b.mode, b.keys)):
+                assert a.keys.isdisjoint(b.keys)
+                whole, single = (a, b) if ALL in a.keys else (b, a)
+                assert any(one.owner == whole.owner and single.owner in one.passed for one in table.requests)
         while running := [session for session, outcome in table.outcomes.items() if outcome != WAITING]:
             del table.outcomes[running[0]]
             table.release((0, running[0]))

@@ -14,7 +14,6 @@ from exdbsql.engine.mvcc.disk import spilled_writes
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.large import spilling
-from exdbsql.engine.txn.writes import references
 
 from ..real_nodes import nodes
 
@@ -35,6 +34,7 @@ ALTER TABLE t ATTACH PARTITION t1 FOR VALUES WITH (MODULUS 2, REMAINDER 1)"""
 def open_folder(tmp_path, monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", cache=1 << 20, spill=30_000))
     monkeypatch.setattr(spilling, "BULK_BYTES", 30_000)
+    monkeypatch.setattr(spilling, "MOST_KEYS", 100)
     monkeypatch.setattr(spilled_writes, "PART_BYTES", 20_000)
     with ExitStack() as stack:
 
@@ -98,7 +98,6 @@ def create_as(connection, first, last):
     ids=["truncated", "triggers", "self-reference", "statements", "create as", "partitions"],
 )
 def test_memory_does_not_grow_with_the_rows(con, monkeypatch, setup, begin, load):
-    monkeypatch.setattr(spilling, "MOST_KEYS", 100)
     monkeypatch.setattr(spilled_writes, "_PART_ROWS", 200)
     monkeypatch.setattr("exdbsql.engine.mvcc.disk.key_sample._MOST_KEYS", 64)
     monkeypatch.setattr("exdbsql.engine.durability.checkpoints.Checkpoints.is_due", False)
@@ -165,18 +164,19 @@ def test_only_the_first_of_two_colliding_commits_succeeds(con, open_folder, leve
 
 
 @pytest.mark.parametrize("values", ["599, 0", "0, -599"])
-def test_the_commit_finds_a_collision_with_a_key_that_it_has_not_locked(con, open_folder, values):
+def test_a_load_delays_new_keys_but_no_updates(con, open_folder, values):
     other = open_folder()
+    insert(con, 700, 700)
     run(con, f"SET row_locks = wait;\nBEGIN ISOLATION LEVEL READ COMMITTED;\n{INSERT.format(1, 600)}")
-    run(other, f"SET row_locks = wait;\nSET lock_timeout = 1000;\nINSERT INTO t VALUES ({values}, 1, 's')")
+    run(other, "SET row_locks = wait;\nSET lock_timeout = 20;\nUPDATE t SET s = 's'")
     with pytest.raises(exdbsql.Error) as caught:
-        run(con, "SELECT 1;\nCOMMIT")
-    assert caught.value.sqlstate in ("40001", "23505")
-    assert counts(other) == {1}
+        other.execute(f"INSERT INTO t VALUES ({values}, 1, 's')")
+    assert caught.value.sqlstate == "55P03"
+    run(con, "SELECT 1;\nCOMMIT")
+    assert counts(other) == {601}
 
 
-def test_very_many_referenced_rows_are_locked_as_a_whole(con, open_folder, monkeypatch):
-    monkeypatch.setattr(references, "MOST_KEYS", 10)
+def test_very_many_referenced_rows_are_locked_as_a_whole(con, open_folder):
     run(con, "INSERT INTO p SELECT generate_series(3, 900);\nSET row_locks = wait;\nBEGIN")
     con.execute("INSERT INTO t SELECT g, g, g FROM generate_series(1, 800) g")
     other = open_folder()

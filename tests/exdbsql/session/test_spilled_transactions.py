@@ -4,11 +4,11 @@ import random
 from contextlib import closing
 
 import pytest
+import tiny_batches
 
 import exdbsql
 from exdbsql.engine.placement import settings
-from exdbsql.engine.txn.large import pending_rows, spilling
-from exdbsql.engine.txn.writes import statement
+from exdbsql.engine.txn.large import spilling
 
 SCHEMA = [
     "CREATE TABLE p (id int PRIMARY KEY, u int UNIQUE, a int, n numeric, s text DEFAULT 'x', tags int[])",
@@ -125,7 +125,7 @@ def test_spilled_and_unspilled_transactions_agree(tmp_path, monkeypatch, seed):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(("disk", "auto")[seed % 2], spill=1000))
     monkeypatch.setattr(spilling, "UNMEASURED_ROWS", 0)
     monkeypatch.setattr(spilling, "BULK_BYTES", 10_000)
-    for module in (pending_rows, statement):
-        monkeypatch.setattr(module, "BATCH_BYTES", 4000)
+    monkeypatch.setattr(spilling, "MOST_KEYS", 50)
+    tiny_batches.use(monkeypatch.setattr)
     for found, wanted in zip(history(tmp_path / "spilled", seed), expected, strict=True):
         assert found == wanted

@@ -18,10 +18,10 @@ from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.client import CommitLocks
-from exdbsql.cluster.locks.table import GRANTED, LockRequest
+from exdbsql.cluster.locks.table import ALL, DEADLOCK, GRANTED, LockRequest
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.base.lock_modes import EXCLUSIVE, EXCLUSIVE_LOCK, SHARED
+from exdbsql.schema.base.lock_modes import EXCLUSIVE, EXCLUSIVE_LOCK, SHARED, UPDATED
 
 SPACE = ("row", 1)
 KEYS = (10, 11, 12)
@@ -289,6 +289,34 @@ class LockWorld(World):
     def locks(self):
         servers = [self.hosts[node.id].service.server for node in self.alive()]
         return [lock for server in servers if server is not None for lock in server.table.listing()]
+
+
+class EscalatingSession(Session):
+    """Locks a row, perhaps then all rows and another one. It releases that one at once, and still relies on it."""
+
+    def make_plan(self, rng):
+        first, second = rng.sample(KEYS, 2)
+        self.plan = [(key, UPDATED) for key in rng.choice([(first,), (first, ALL), (first, ALL, second)])]
+        self.key = second if len(self.plan) == 3 else first
+
+    def commit_if_free(self):
+        self.step()
+
+    def excludes(self, key, mode):
+        return key in self.held
+
+    def answered(self, key, mode, outcome):
+        if self.world.is_strict and outcome == DEADLOCK and key is ALL:
+            raise Violation(f"the escalation of session {self.owner} caused a deadlock")
+        if outcome == GRANTED and ALL in self.held:
+            self.service.client.unlock(LockRequest(self.owner, self.space, {key}, mode))
+        super().answered(key, mode, outcome)
+
+
+class EscalationWorld(LockWorld):
+    def equip(self, node):
+        self.hosts[node.id] = SimulatedHost(self, node)
+        self.sessions += [EscalatingSession(self, node, number) for number in range(SESSIONS)]
 
 
 class AdvisorySession(Session):

@@ -1,0 +1,68 @@
+"""Keeps the variables of a change (:mod:`exdbsql.engine.query.codegen.changes`) within bounded memory.
+
+A change finds all its rows and locks them before it writes the first. So it never finds a row that it has written.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from itertools import chain, islice
+from typing import Any
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.runtime.spilling.row_file import RowFile, buffered
+from exdbsql.engine.query.runtime.spilling.work_area import FEW_ROWS, work_area
+from exdbsql.engine.txn.large import pending_rows
+from exdbsql.engine.txn.large.backlog import Backlog, room_for
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.writes.rows import Changed
+
+
+def all_found(txn: Transaction, store: TableStore, items: Iterator[Any]) -> list[Any] | RowFile:
+    """Read all items of a change."""
+    first = [*islice(items, few := FEW_ROWS if store.is_on_disk else pending_rows.ONE_BATCH)]
+    if len(first) < few or not txn._database.placement.allows_disk(store.definition):
+        first += items
+        return first
+    return buffered(work_area(txn), chain(first, items))
+
+
+def all_locked(txn: Transaction, lock: Callable[[list[Any]], list[Any]], found: list[Any] | RowFile) -> Iterable[Any]:
+    """Return the result of `lock` for all items. Only the pages that it changes are written again."""
+    if isinstance(found, list):
+        return lock(found)
+    txn.locker.expect(len(found))
+    rechecked, start = RowFile(work_area(txn)), 0
+    pages: list[tuple[Callable[[int], list[Any]], int]] = []
+    while page := found.page(start):
+        if (kept := lock(page)) is page:
+            pages.append((found.page, start))
+        else:
+            pages.append((rechecked.block, rechecked.block_count))
+            rechecked.append(kept)
+        start += len(page)
+    return chain.from_iterable(read(at) for read, at in pages)
+
+
+def put_aside(txn: Transaction, aside: Backlog | None, writes: Changed, changed: Changed) -> Backlog | None:
+    """Move the entries of both dictionaries to `aside` if they are too large, and return it."""
+    if any(len(one) > room_for(txn, reversed(one.items())) for one in (writes, changed) if one):
+        aside = aside or Backlog(txn)
+        aside.add([(None, [([*writes.items()], [*changed.items()])])])
+        writes.clear()
+        changed.clear()
+    return aside
+
+
+def taken_back(aside: Backlog, rest: Iterable[tuple[Changed, Changed]]) -> Iterator[tuple[Changed, Changed]]:
+    """Yield what was `put_aside`, and then the rest."""
+    return chain(((dict(writes), dict(changed)) for writes, changed in aside), rest)
+
+
+def spill_result(txn: Transaction, file: RowFile | None, rows: list[Row]) -> RowFile | None:
+    """Move rows of RETURNING to `file`, and return it. It is created once the rows are too large."""
+    if file or len(rows) > room_for(txn, reversed(rows)):
+        file = file or RowFile(work_area(txn))
+        for chunk, _ in work_area(txn).chunks(rows):
+            file.append(chunk)
+        rows.clear()
+    return file

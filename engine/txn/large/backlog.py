@@ -1,0 +1,92 @@
+"""Containers on disk for what a large statement needs again later. Their items consist of stored values."""
+
+from collections import deque
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
+from itertools import chain, islice, repeat
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.disk.record_file import RecordFile
+from exdbsql.engine.disk.spilled_map import SpilledMap
+from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.types.codec import pack, unpack_tuples
+from exdbsql.schema.types.value_size import memory_size
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.transaction import Transaction
+
+_MOST_BYTES: Final = 32 << 20
+_ENTRY_BYTES: Final = 64
+_SAMPLE: Final = 4
+_RECENT_KEYS: Final = 2048
+
+Part = tuple[Any, Sequence[Any]]
+"""A label, which stays in memory, and its items."""
+
+
+def room_for(txn: "Transaction", items: Iterable[Any]) -> int:
+    """How many items like the first of these one container may keep in memory."""
+    sample, most = [*islice(items, _SAMPLE)], min(txn._database.placement.spill_bytes // 2, _MOST_BYTES)
+    return 1 + most // (_ENTRY_BYTES + memory_size(sample) // (len(sample) or 1))
+
+
+class Backlog:
+    """A queue of parts in a temporary file. Its length and its iterator cover all items that were ever added."""
+
+    def __init__(self, txn: "Transaction") -> None:
+        self._file = RecordFile(txn._database.disk)
+        self._labels: dict[Hashable, int] = {}
+        self._unread: deque[Part] = deque()
+        self._count = self._next = 0
+
+    def __len__(self) -> int:
+        return self._count
+
+    def __iter__(self) -> Iterator[Any]:
+        return chain.from_iterable(items for at in range(len(self._file)) for _, items in self._record(at))
+
+    def add(self, parts: Iterable[tuple[Hashable, Collection[Any]]]) -> None:
+        """Append parts, which are read back together."""
+        labels = self._labels
+        if record := [(labels.setdefault(label, len(labels)), [*items]) for label, items in parts if items]:
+            self._file.append(pack(record))
+            self._count += sum(len(items) for _, items in record)
+
+    def drain(self) -> Iterator[Part]:
+        """Yield the parts that no call has yielded, including those that are added meanwhile."""
+        while self._unread or self._next < len(self._file):
+            if not self._unread:
+                self._unread += self._record(self._next)
+                self._next += 1
+            yield self._unread.popleft()
+
+    def _record(self, number: int) -> list[Part]:
+        give_way()
+        labels = [*self._labels]
+        return [(labels[at], items) for at, items in unpack_tuples(self._file.read(number))]
+
+
+class SpilledKeys:
+    """A set of keys with the methods of a `set` that statements use."""
+
+    def __init__(self, txn: "Transaction", keys: set[Any]) -> None:
+        self._stored, self._recent = SpilledMap(txn._database.disk), keys
+
+    def __contains__(self, key: object) -> bool:
+        return key in self._recent or key in self._stored
+
+    def add(self, key: Any) -> None:
+        self.update((key,))
+
+    def update(self, keys: Iterable[Any]) -> None:
+        self._recent.update(keys)
+        if len(self._recent) > _RECENT_KEYS or not self._stored:
+            self._stored.update(zip(self._recent, repeat(None)))
+            self._recent.clear()
+
+
+Keys = set[Any] | SpilledKeys
+
+
+def bounded_keys(txn: "Transaction", keys: Keys) -> Keys:
+    """Return the keys, on disk if they are too many."""
+    return SpilledKeys(txn, keys) if isinstance(keys, set) and len(keys) > room_for(txn, keys) else keys

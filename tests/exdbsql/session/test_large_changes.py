@@ -1,0 +1,183 @@
+"""Changes of more rows than a statement keeps in memory: their results, their memory and their locks."""
+
+import gc
+import tracemalloc
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+
+import pytest
+import tiny_batches
+
+import exdbsql
+from exdbsql.engine.placement import settings
+from exdbsql.engine.txn.large import spilling
+
+TABLES = """CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE, n int CHECK (n >= 0), s text);
+CREATE TABLE log (a int, b int);
+INSERT INTO t SELECT g, g, g % 7, lpad('', 100) FROM generate_series(1, {N}) g"""
+FUNCTION = "CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN {}; RETURN NEW; END';\n"
+LOGGING = FUNCTION.format("INSERT INTO log VALUES (OLD.n, NEW.id)")
+ROW_TRIGGERS = f"""{LOGGING}CREATE TRIGGER a BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION f();
+CREATE TRIGGER b AFTER UPDATE ON t FOR EACH ROW WHEN (OLD.n > 2) EXECUTE FUNCTION f()"""
+TRANSITIONS = FUNCTION.format("INSERT INTO log SELECT id, o.n - w.n FROM o JOIN w USING (id)") + (
+    "CREATE TRIGGER a AFTER UPDATE ON t REFERENCING OLD TABLE o NEW TABLE w EXECUTE FUNCTION f()"
+)
+DEFERRED = (
+    f"{LOGGING}CREATE CONSTRAINT TRIGGER a AFTER UPDATE ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION f()"
+)
+PARTITIONS = """ALTER TABLE t RENAME TO old;
+CREATE TABLE t (LIKE old) PARTITION BY LIST (n);
+CREATE TABLE t0 PARTITION OF t FOR VALUES IN (0, 2, 4);
+CREATE TABLE t1 PARTITION OF t DEFAULT;
+INSERT INTO t TABLE old"""
+SERIES = "generate_series({N} / 2, {N} * 3 / 2) g"
+UPSERT = f"INSERT INTO t SELECT g, g, 1 FROM {SERIES} ON CONFLICT (id) DO UPDATE SET n = t.n + excluded.n"
+MERGE = f"""MERGE INTO t USING {SERIES} ON id = g WHEN MATCHED AND n = 1 THEN DELETE
+WHEN MATCHED THEN UPDATE SET u = -u WHEN NOT MATCHED THEN INSERT VALUES (g, g)"""
+
+
+def children(clause, value="id"):
+    return f"""INSERT INTO log SELECT {value}, id FROM t;\nCREATE INDEX ON log (a);
+ALTER TABLE log ADD FOREIGN KEY (a) REFERENCES t {clause}"""
+
+
+CHANGES = {
+    "update": ("", "UPDATE t SET n = n + 1"),
+    "delete": ("", "DELETE FROM t WHERE n > 1 RETURNING *"),
+    "unique": ("", "UPDATE t SET u = u + 1 RETURNING u, s, n::real"),
+    "primary key": ("", "UPDATE t SET id = id + 1"),
+    "subquery": ("", "UPDATE t SET u = (SELECT u FROM t o WHERE o.id = t.id - 1)"),
+    "join": ("", "UPDATE t SET n = t.n + 1 FROM t o WHERE t.id = 1 + o.id % ({N} / 2)"),
+    "common table": ("", "WITH d AS (DELETE FROM t RETURNING *) INSERT INTO log SELECT id, n FROM d"),
+    "twice": ("", "WITH d AS (DELETE FROM t) UPDATE t SET n = 0 WHERE n > 1"),
+    "returning": ("", "INSERT INTO t SELECT -id FROM t RETURNING (SELECT count(*) FROM t o WHERE o.id = t.id + 1)"),
+    "upsert": ("", UPSERT),
+    "upsert by index": ("", UPSERT.replace("(id)", "(u)")),
+    "merge": ("", MERGE),
+    "triggers": (ROW_TRIGGERS, "UPDATE t SET n = n + 1"),
+    "transition tables": (TRANSITIONS, "UPDATE t SET n = n * 2"),
+    "deferred trigger": (DEFERRED, "UPDATE t SET n = n + 1"),
+    "cascade": (children("ON DELETE CASCADE"), "DELETE FROM t WHERE n > 0"),
+    "cascaded keys": (children("ON UPDATE CASCADE"), "UPDATE t SET id = -id"),
+    "one parent": (children("ON DELETE SET NULL", "1"), "DELETE FROM t WHERE id = 1"),
+    "references": (children("INITIALLY DEFERRED"), "UPDATE log SET a = {N} + 1 - a"),
+    "partitions": (PARTITIONS, "UPDATE t SET n = n + 1"),
+    "migration": ("", "ALTER TABLE t ADD x int;\nUPDATE t SET x = id;\nDELETE FROM t WHERE x % 3 = 0"),
+    "savepoint": ("", "UPDATE t SET n = 1;\nSAVEPOINT a;\nDELETE FROM t;\nROLLBACK TO a"),
+    "for update": ("", "SELECT * FROM t FOR UPDATE"),
+}
+BORDER_CASES = {
+    "shifted keys": (children("ON UPDATE CASCADE"), "UPDATE t SET id = id + 1"),
+    "shifted values": (children("(u) ON UPDATE CASCADE"), "UPDATE t SET u = u + 1"),
+    "late violation": ("", "UPDATE t SET n = {N} - 1 - id"),
+    "early duplicate": ("", "UPDATE t SET u = -greatest(u, 2)"),
+    "early duplicate with state": (children("(u) ON UPDATE CASCADE"), "UPDATE t SET u = -greatest(u, 2)"),
+    "early orphan": (children(""), "UPDATE log SET a = a - 1"),
+    "early child": (children("", "1"), "DELETE FROM t"),
+    "upsert twice": ("", UPSERT.replace("g, g,", "g % {N}, g % {N},")),
+    "upsert twice in a batch": ("", UPSERT.replace("g, g,", "-least(g, {N} * 3 / 2 - 1), -g,")),
+    "repeated keys": ("", f"INSERT INTO t SELECT g / 2 * 2, g / 3 * 3 FROM {SERIES} ON CONFLICT DO NOTHING"),
+    "merge twice": ("", MERGE.replace("id = g", "id = g % {N}")),
+}
+
+
+@pytest.fixture
+def connect(tmp_path, monkeypatch):
+    monkeypatch.setattr(spilling, "MOST_KEYS", 20)
+    monkeypatch.setattr(spilling, "BULK_BYTES", 5000)
+    monkeypatch.setattr(spilling, "UNMEASURED_ROWS", 0)
+    with ExitStack() as stack:
+
+        def opened(name="db", place="disk", spill=5000):
+            monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(place, cache=1 << 18, spill=spill))
+            connection = stack.enter_context(closing(exdbsql.connect(tmp_path / name)))
+            connection.autocommit = True
+            run(connection, "SET row_locks = wait;\nSET default_transaction_isolation = 'read committed'")
+            return connection
+
+        yield opened
+
+
+def run(connection, script, count=100):
+    return [connection.execute(sql.replace("{N}", str(count))) for sql in script.split(";\n") if sql][-1]
+
+
+def outcome(connection, script):
+    try:
+        cursor = run(connection, script)
+    except exdbsql.Error as error:
+        return error.sqlstate
+    return sorted(cursor.fetchall(), key=repr) if cursor.description else cursor.rowcount
+
+
+@pytest.mark.parametrize("place", ["disk", pytest.param("auto", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("name", CHANGES | BORDER_CASES)
+def test_batches_do_not_change_the_result(connect, monkeypatch, place, name):
+    setup, change = (CHANGES | BORDER_CASES)[name]
+    results = []
+    for one in ("memory", place):
+        run(con := connect(one, one), f"{TABLES};\n{setup};\nBEGIN")
+        results.append([outcome(con, sql) for sql in (change, "COMMIT", "TABLE t", "TABLE log")])
+        tiny_batches.use(monkeypatch.setattr)
+    assert results[0] == results[1]
+    assert name in BORDER_CASES or not isinstance(results[0][0], str)
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("name", CHANGES)
+def test_memory_does_not_grow_with_the_rows(connect, monkeypatch, name):
+    monkeypatch.setattr("exdbsql.engine.durability.checkpoints.Checkpoints.is_due", False)
+    monkeypatch.setattr("exdbsql.engine.query.runtime.spilling.row_file._PAGE_BYTES", 10_000)
+    (setup, change), peaks = CHANGES[name], []
+    for count in (10, 4000, 10_000):
+        run(con := connect(str(count), spill=100_000), f"{TABLES};\n{setup};\nBEGIN", count)
+        gc.collect()
+        tracemalloc.start()
+        try:
+            run(con, f"{change};\nSET CONSTRAINTS ALL IMMEDIATE", count)
+            peaks.append(tracemalloc.get_traced_memory()[1])
+        finally:
+            tracemalloc.stop()
+    assert peaks[2] - peaks[1] < 6000 * 50
+
+
+def blocked(pool, connection, sql, observer):
+    """Start a statement, and return its future once it waits for a lock."""
+    future = pool.submit(outcome, connection, sql)
+    while not observer.execute("SELECT 1 FROM pg_locks WHERE NOT granted").fetchall():
+        assert not future.done(), future.result()
+    return future
+
+
+@pytest.mark.parametrize("count", [5, 90])
+def test_a_large_update_rechecks_the_rows_for_which_it_has_waited(connect, count):
+    con, other = connect(), connect()
+    run(other, f"{TABLES};\nUPDATE t SET n = 0;\nBEGIN;\nUPDATE t SET n = 1 + id / 100 WHERE id > 100 - {count}")
+    with ThreadPoolExecutor() as pool:
+        update = blocked(pool, con, "BEGIN;\nUPDATE t SET n = n + 10 WHERE n < 2", other)
+        run(other, "DELETE FROM t WHERE id = 1;\nCOMMIT")
+        assert update.result() == 98
+    assert outcome(con, "COMMIT;\nSELECT sum(n) FROM t") == [(980 + count + 1,)]
+
+
+@pytest.mark.parametrize(
+    "change", ["INSERT INTO t SELECT id + 100, u + 100 FROM t WHERE id BETWEEN", "UPDATE t SET n = 9 WHERE id BETWEEN"]
+)
+def test_two_escalations_do_not_deadlock(connect, change):
+    con, other = connect(), connect()
+    run(con, f"{TABLES};\nBEGIN;\n{change} 1 AND 5")
+    run(other, f"BEGIN;\n{change} 6 AND 10")
+    with ThreadPoolExecutor() as pool:
+        first = blocked(pool, con, f"{change} 11 AND 50;\nCOMMIT", other)
+        run(other, f"{change} 51 AND 100;\nCOMMIT")
+        assert first.result() == 0
+    assert outcome(con, "SELECT count(*) FROM t WHERE id > 100 OR n = 9") == [(100,)]
+
+
+def test_a_savepoint_releases_the_lock_on_all_rows(connect):
+    con, other = connect(), connect()
+    run(con, f"{TABLES};\nBEGIN;\nUPDATE t SET n = 0 WHERE id = 1;\nSAVEPOINT a;\nUPDATE t SET n = 0 WHERE id < 90")
+    update = "SET lock_timeout = 10;\nUPDATE t SET n = 1 WHERE id = "
+    assert outcome(other, update + "100") == "55P03"
+    con.execute("ROLLBACK TO a")
+    assert [outcome(other, update + key) for key in ("1", "2")] == ["55P03", 1]

@@ -1,0 +1,18 @@
+"""Lets statements of a few rows cross the borders of batches. As a program, it is the command line with these sizes."""
+
+from exdbsql.engine.placement import settings
+from exdbsql.engine.txn.large import backlog, pending_rows
+
+
+def use(assign=setattr):
+    assign(pending_rows, "ONE_BATCH", 2)
+    assign(pending_rows, "BATCH_BYTES", 2000)
+    assign(backlog, "_RECENT_KEYS", 4)
+
+
+if __name__ == "__main__":
+    from exdbsql.shell.cli import main
+
+    use()
+    settings.LARGEST_BUFFER = 4000
+    main()
