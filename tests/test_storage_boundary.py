@@ -1,27 +1,41 @@
-"""Code outside engine/mvcc uses only the storage interface. The check reads text, so it covers generated source."""
+"""Code outside engine/mvcc uses no private attribute of its classes. The check reads text, so it covers generated source.
+
+The import contracts in pyproject.toml hide the modules of the stores.
+"""
 
 import re
 from pathlib import Path
 
 import pytest
 
+from exdbsql import load_dictionary
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_index import InvertedIndex
+from exdbsql.engine.mvcc.memory_rows import MemoryRows
 from exdbsql.engine.mvcc.memory_store import MemoryStore
+from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dots
 
 ROOT = Path(__file__).resolve().parent.parent
-OWNERS = (TableStore, MemoryStore, Index, InvertedIndex, Dots)
-NAMES = "|".join({name for owner in OWNERS for name in vars(owner) if re.match("_[a-z]", name)})
-MODULES = (
-    "apply_code|entries|grouped_entries|index_reads|journal|postings|scan_cache|scan_replay|short_scan|table_scans"
-    "|builds.index_build|builds.inverted_build"
+TABLE = new_table(load_dictionary("CREATE TABLE t (a int)").table("t"), 0)
+OWNERS = (
+    TableStore,
+    TABLE.storage,
+    MemoryRows,
+    MemoryStore,
+    DiskStore,
+    Index,
+    InvertedIndex,
+    Dots,
+    Dots(),
+    Dots().storage,
 )
+NAMES = "|".join({name for owner in OWNERS for name in vars(owner) if re.match("_[a-z]", name)})
 PATTERNS = [
     re.compile(rf"\.(?<!\bself\.)(?<!super\(\)\.)(?:{NAMES})\b"),
     re.compile(rf"attr(?:getter)?\(.*[\"'](?:{NAMES})[\"']"),
-    re.compile(rf"mvcc(?:\.| import .*\b)(?:{MODULES})(?: import|,|\n)"),
 ]
 
 
@@ -42,8 +56,6 @@ def test_no_other_package_uses_the_private_parts_of_a_store():
         "len(self.store._rows)",
         'f"key = {index}._buckets.get(value)"',
         'getattr(store, "_chains")',
-        "from exdbsql.engine.mvcc.entries import keys_of_bucket",
-        "from exdbsql.engine.mvcc import keys, scan_cache\n",
     ],
 )
 def test_a_private_use_is_found(line):

@@ -19,9 +19,9 @@ from exdbsql.engine.ddl.dropped_rows import dropped_rows
 from exdbsql.engine.ddl.layouts import layout_after, mapping_between
 from exdbsql.engine.ddl.unrecorded_ddl import assumed_mapping, assumed_table
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.mvcc.disk.dots import move_dots
+from exdbsql.engine.mvcc.places import reset_dots
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, node_of, origin_of, resolution_origin
+from exdbsql.engine.mvcc.version_vectors import node_of, origin_of, resolution_origin
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
 from exdbsql.engine.txn.rebuilds import (
@@ -158,8 +158,7 @@ def carry_dots(old: TableStore, store: TableStore) -> None:
     new_key = key_change(old, store)
     if old.distributed is None or (old.distributed is store.distributed and new_key is None):
         return
-    dots = store.distributed = Dots()
-    move_dots(dots, store.storage.disk)
+    dots = reset_dots(store)
     for batch in old.distributed.batches_unknown_to({}):
         dots.record([(new_key(key), dot) for key, dot in batch] if new_key else batch)
     dots.knowledge, dots.floor = old.distributed.knowledge, dict(old.distributed.floor)

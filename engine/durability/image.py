@@ -26,7 +26,7 @@ from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.table_reader import pinned_chunks, row_chunks, rows_per_chunk
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.disk.dots import DiskDots, open_dots
+from exdbsql.engine.mvcc.disk.dots import open_dots, saved_dots, space_of_dots
 from exdbsql.engine.mvcc.disk.store import disk_store, open_saved
 from exdbsql.engine.mvcc.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.table import TableStore
@@ -72,7 +72,7 @@ def image(
     numbered: list[_Numbered] = [
         (
             store,
-            () if saved is not None and dots.is_on_disk else dots.blocks_unknown_to({}),
+            () if saved is not None and space_of_dots(dots) is not None else dots.blocks_unknown_to({}),
             dots.knowledge,
             dict(dots.floor),
             dots.conflicts.to_wire(),
@@ -87,9 +87,7 @@ def image(
     if saved is not None:
         stores += [database.tables_by_id[table_id] for table_id in saved]
         references = [
-            pack(["saved dots", one.definition.id, one.distributed.saved_state()])
-            for one in stores
-            if isinstance(one.distributed, DiskDots)
+            pack(["saved dots", one.definition.id, state]) for one in stores if (state := saved_dots(one.distributed))
         ]
         references += [
             pack(["saved", one.definition.id, disk_store(one).saved_state()]) for one in stores if one.is_on_disk

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from exdbsql.engine.mvcc.disk.copies import row_batches
+from exdbsql.engine.mvcc.derived_rows import sized_batches
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.transaction import Transaction
@@ -45,7 +45,7 @@ def pinned_chunks(
     store: TableStore, rows: Mapping[Key, Row], max_rows: int, max_bytes: int, by_column: bool
 ) -> Iterator[tuple[bytes, int]]:
     """Like `row_chunks`, for a result of `Storage.rows_at`, which needs no transaction."""
-    return _chunks(store, row_batches(rows, max_rows), max_bytes, by_column)
+    return _chunks(store, sized_batches(rows, max_rows), max_bytes, by_column)
 
 
 def _chunks(

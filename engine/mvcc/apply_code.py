@@ -1,22 +1,20 @@
 """Generates the function that applies committed rows to one table and its indexes.
 
-Local commits, followers and log replay all use it. It takes steps 1 to 3 of :mod:`exdbsql.engine.mvcc.memory_store`, and
+Local commits, followers and log replay all use it. It takes steps 1 to 3 of :mod:`exdbsql.engine.mvcc.memory_rows`, and
 skips each index whose columns keep their values.
 """
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.recent_commits import MANY_VERSIONS, note_commit
+from exdbsql.engine.mvcc.recent_commits import MANY_VERSIONS, with_commit
 from exdbsql.engine.mvcc.scan_cache import note_changes
 from exdbsql.engine.mvcc.sharing import SAMPLE_EVERY, shared_positions
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row, wants_thinning
 from exdbsql.schema.base.gc_untracking import untrack_source
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
 
 _BATCH: Final = 8
 """More writes than this are applied as one batch."""
@@ -45,7 +43,7 @@ _KEEP_PREIMAGE: Final = f"""\
             chains[key] = (version, old, None, 1)"""
 
 
-def _compile_changes_indexes(table: "TableStore") -> Callable[..., bool]:
+def _compile_changes_indexes(table: TableStore) -> Callable[..., bool]:
     """Generate a test of whether a batch of updates may change a secondary index."""
     indexes = table.secondary_indexes()
     if not indexes or any(index.is_computed or index.is_inverted for index in indexes):
@@ -86,7 +84,7 @@ def _index_lines(index: Index, name: str) -> tuple[list[str], list[str], list[st
     return add, remove, [f"if {changed}:", *indented(move)]
 
 
-def compile_and_apply(table: "TableStore", version: int, writes: Mapping[Key, Row | None]) -> int:
+def compile_and_apply(table: TableStore, version: int, writes: Mapping[Key, Row | None]) -> int:
     """Generate the function for the table's current indexes, and call it. The caller holds the commit lock."""
     scope: dict[str, Any] = {"note_changes": note_changes, "wants_thinning": wants_thinning}
     scope["changes_indexes"] = _compile_changes_indexes(table)
@@ -118,10 +116,11 @@ def compile_and_apply(table: "TableStore", version: int, writes: Mapping[Key, Ro
     newest = "version" if table.distributed is None else "max(version, table.changed_at)"
     head = ["def apply(table, version, writes):", "    store = table.storage", f"    table.changed_at = {newest}"]
     if table.distributed is None:
-        scope["note_commit"] = note_commit
-        head.insert(
-            2, f"    if store._chains and len(store._chains) > {MANY_VERSIONS}: note_commit(store, version, writes)"
-        )
+        scope["with_commit"] = with_commit
+        head[2:2] = [
+            f"    if store._chains and len(store._chains) > {MANY_VERSIONS}:",
+            "        store._recent = with_commit(store._recent, table.changed_at, version, writes)",
+        ]
     if table._journals:
         head.append("    table._journals.note(writes)")
     tail = ["    return growth"] if table.size_of is None else ["    table.size += growth", "    return growth"]

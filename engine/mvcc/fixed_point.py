@@ -10,13 +10,9 @@ from decimal import Decimal, localcontext
 from fractions import Fraction
 from math import ceil, floor, inf
 from operator import itemgetter
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
-from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.schema.base.decimal_context import new_context
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 MOST_DIGITS: Final = 18
 """Of a column that is made integers: these take one or two digits of Python's."""
@@ -26,35 +22,6 @@ BYTES: Final = 40
 """What an integer of such a list takes, with its place in the list."""
 
 _CONTEXT: Final = new_context(prec=4 * MOST_DIGITS)
-
-
-def integers(
-    store: "MemoryStore", position: int, values: list[Decimal], scale: int, room: int | None = None
-) -> list[int] | None:
-    """The values of a column as integers; None if there are none (yet).
-
-    Args:
-        store: the table.
-        position: of the column.
-        values: the list of the column that a scan was given.
-        scale: digits behind the point, in each value.
-        room: bytes that may be kept; None for any number.
-    """
-    scans = store._scans
-    kept = None if scans is None else scans.lists.get(position)
-    if scans is None or kept is None or kept[1] is not values or len(values) < LEAST_ROWS:
-        return None  # a list that nobody else will ask for
-    known = scans.fixed.get(position)
-    if known is None or known[0] is not values:
-        scans.fixed[position] = values, None, False
-        return None
-    _, made, is_tried = known
-    if not is_tried and (room is None or room >= len(values) * BYTES):
-        made = as_integers(values, scale)
-        if made is not None:
-            untrack(made)  # it is long, and stays
-        scans.fixed[position] = values, made, True
-    return made
 
 
 def as_integers(values: Sequence[Decimal], scale: int) -> list[int] | None:

@@ -6,17 +6,15 @@ table. The first that does restores the history, at a cost that grows with the f
 
 from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from exdbsql.engine.mvcc.index import OUTSIDE, Gone, Index
+from exdbsql.engine.mvcc.memory_rows import MemoryRows
 from exdbsql.engine.mvcc.versions import Chain, Key, Row, links, longer, row_before
 from exdbsql.schema.errors import DataError
 
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
-
-def serves(store: "MemoryStore", snapshot: int, commit_lock: AbstractContextManager[Any]) -> bool:
+def serves(store: MemoryRows, snapshot: int, commit_lock: AbstractContextManager[Any]) -> bool:
     """See `Storage.serves`."""
     while store._predecessor is not None:
         with commit_lock:
@@ -45,7 +43,7 @@ def serves(store: "MemoryStore", snapshot: int, commit_lock: AbstractContextMana
     return store.table.rebuilt_at <= snapshot
 
 
-def chains_after_deletion(store: "MemoryStore", version: int) -> dict[Key, Chain]:
+def chains_after_deletion(store: MemoryRows, version: int) -> dict[Key, Chain]:
     """Return the chains that a replaced store would have if `version` had deleted its rows."""
     rows = dict(store._rows.items())
     chains = dict.fromkeys(rows, longer(None, version, rows))

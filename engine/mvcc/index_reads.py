@@ -3,7 +3,7 @@
 A scan reads batches of index entries, and searches again from the last entry for each batch. A batch merges three
 sources: the committed entries, those that commits after the snapshot have removed, and those of the transaction's own
 rows. It thus contains every entry that has a visible row, whatever commits follow. Rows are then fetched and
-validated as in :mod:`exdbsql.engine.mvcc.memory_store`.
+validated as in :mod:`exdbsql.engine.mvcc.memory_rows`.
 
 What a snapshot sees never changes. A reader that has passed many invisible entries therefore remembers the outcome.
 """
@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import chain, filterfalse, islice
 from sys import maxsize
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import ref
 
 from exdbsql.engine.mvcc.atomic import first_of, last_of
@@ -21,14 +21,12 @@ from exdbsql.engine.mvcc.entries import LONG_QUEUE, keys_of_bucket
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.keys import same
+from exdbsql.engine.mvcc.memory_rows import MemoryRows
 from exdbsql.engine.mvcc.recent_commits import MANY_VERSIONS, keys_since
 from exdbsql.engine.mvcc.scan_state import scan_state
 from exdbsql.engine.mvcc.sorted_set import Bound, Resumption, SortedBlocks
 from exdbsql.engine.mvcc.storage import NEWEST, View, Writes
 from exdbsql.engine.mvcc.versions import Key
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 _BULK_BATCH: Final = 32
 _LARGE_BUCKET: Final = 256
@@ -52,7 +50,7 @@ class RemovedEntries:
         self._count = 0
         self._entries = SortedBlocks()
 
-    def current(self, store: "MemoryStore", index: Index, snapshot: int) -> SortedBlocks:
+    def current(self, store: MemoryRows, index: Index, snapshot: int) -> SortedBlocks:
         """Add the values that are new since the last call. While a snapshot is open, the source dict only grows."""
         if self._source is None and self._follow_recent_commits(store, index, snapshot):
             return self._entries
@@ -71,13 +69,17 @@ class RemovedEntries:
         self._count, self._snapshot, self._source = count, snapshot, source
         return self._entries
 
-    def _follow_recent_commits(self, store: "MemoryStore", index: Index, snapshot: int) -> bool:
+    def _follow_recent_commits(self, store: MemoryRows, index: Index, snapshot: int) -> bool:
         """Take the entries from the rows that have changed since a recent snapshot. Return whether these are known."""
         version = store.table.changed_at, store._recent
         if (version, snapshot) == (self._version, self._snapshot):
             return True
         self._version = None
-        keys = None if index.is_costly or index.is_functional else keys_since(store, snapshot)
+        keys = (
+            None
+            if index.is_costly or index.is_functional
+            else keys_since(store.table.changed_at, store._recent, snapshot)
+        )
         if keys is None:
             return False
         values = filter(index.holds, map(index.value_of, filter(None, store.get_many(keys, snapshot))))
@@ -94,7 +96,7 @@ def _remembered(view: View, index: Index) -> dict[object, Any]:
     return known
 
 
-def lookup(store: "MemoryStore", index: Index, values: Collection[Any], snapshot: int = NEWEST) -> list[Key]:
+def lookup(store: MemoryRows, index: Index, values: Collection[Any], snapshot: int = NEWEST) -> list[Key]:
     """See `Storage.lookup`."""
     if index.is_primary:
         keys = list(filter(store._rows.get, values))
@@ -110,7 +112,7 @@ def lookup(store: "MemoryStore", index: Index, values: Collection[Any], snapshot
     return [key for value in values for key, _ in committed(store, index, value, _NOTHING, snapshot, True)]
 
 
-def seek(store: "MemoryStore", view: View, index: Index, value: Any, with_keys: bool) -> Iterable[Any]:
+def seek(store: MemoryRows, view: View, index: Index, value: Any, with_keys: bool) -> Iterable[Any]:
     """See `Storage.seek`."""
     bucket: Any = index._buckets.get(value)
     is_shared = type(bucket) is dict
@@ -136,7 +138,7 @@ def _lost_many(index: Index, value: Any) -> bool:
     return not index.is_primary and len(index._former_values().get(value, ())) > MANY_VERSIONS
 
 
-def _seek_lazily(store: "MemoryStore", view: View, index: Index, value: Any, bucket: Any) -> Iterator[Iterable[Any]]:
+def _seek_lazily(store: MemoryRows, view: View, index: Index, value: Any, bucket: Any) -> Iterator[Iterable[Any]]:
     """Yield a few rows before the rest, because LIMIT and EXISTS may need no more."""
     snapshot, has_writes = view.snapshot, index.store in view.by_table
     first = first_committed(store, view, index, value, bucket, FIRST_BATCH)
@@ -159,7 +161,7 @@ def _seek_lazily(store: "MemoryStore", view: View, index: Index, value: Any, buc
 
 
 def read_range(
-    store: "MemoryStore",
+    store: MemoryRows,
     view: View,
     index: Index,
     near: Bound,
@@ -246,7 +248,7 @@ def _merged(entries: list[Any], others: Iterable[Any], reverse: bool, size: int)
 
 
 def _entries_at_snapshot(
-    store: "MemoryStore", view: View, index: Index, near: Bound, far: Bound, reverse: bool, size: int
+    store: MemoryRows, view: View, index: Index, near: Bound, far: Bound, reverse: bool, size: int
 ) -> list[Any]:
     """Read a batch during or after newer commits. An entry that the first step misses is recorded for the second."""
     entries = index._sorted_part.batch(near, far, reverse, size, copy=True)
@@ -258,12 +260,12 @@ def _entries_at_snapshot(
     return _merged(entries, others, reverse, size) if others else entries
 
 
-def _has_small_buckets(store: "MemoryStore", index: Index) -> bool:
+def _has_small_buckets(store: MemoryRows, index: Index) -> bool:
     return index.is_primary or len(store._rows) <= len(index._buckets) * _BULK_BATCH
 
 
 def _fetch(
-    store: "MemoryStore", index: Index, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool
+    store: MemoryRows, index: Index, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool
 ) -> list[Any] | None:
     """Fetch the committed rows of keys that were just read from the index, or None if the table has changed."""
     if store.table.changed_at > snapshot:
@@ -274,9 +276,7 @@ def _fetch(
     return list(zip(keys, rows, strict=True)) if with_keys else rows
 
 
-def first_committed(
-    store: "MemoryStore", view: View, index: Index, value: Any, bucket: Any, count: int
-) -> dict[Key, Any]:
+def first_committed(store: MemoryRows, view: View, index: Index, value: Any, bucket: Any, count: int) -> dict[Key, Any]:
     """Return the first `count` results of `committed` by key. The cost does not grow with the bucket, or only once."""
     snapshot, overlay = view.snapshot, view.by_table.get(index.store)
     version = store.table.changed_at
@@ -303,24 +303,25 @@ def first_committed(
     return {key: rows[key] for key in keys}
 
 
-def _first_candidates(store: "MemoryStore", index: Index, value: Any, snapshot: int, count: int) -> list[Key]:
+def _first_candidates(store: MemoryRows, index: Index, value: Any, snapshot: int, count: int) -> list[Key]:
     bucket = index._buckets.get(value)
     keys = first_of(bucket, count) if type(bucket) is dict else keys_of_bucket(bucket)
     return keys if len(keys) == count else keys + _gone_keys(store, index, value, snapshot, count - len(keys))
 
 
-def _gone_keys(store: "MemoryStore", index: Index, value: Any, snapshot: int, most: int = maxsize) -> list[Key]:
+def _gone_keys(store: MemoryRows, index: Index, value: Any, snapshot: int, most: int = maxsize) -> list[Key]:
     """The first of the keys that lost this value and whose former rows the snapshot may see."""
     if index.is_primary or not (keys := index._former_values().get(value)):  # `Index._keys` covers a primary key
         return []
-    if len(keys) > MANY_VERSIONS and (recent := keys_since(store, snapshot)) is not None:
+    if (
+        len(keys) > MANY_VERSIONS
+        and (recent := keys_since(store.table.changed_at, store._recent, snapshot)) is not None
+    ):
         return first_of(filter(keys.__contains__, recent), most)
     return first_of(keys, most)
 
 
-def committed(
-    store: "MemoryStore", index: Index, value: Any, writes: Writes, snapshot: int, with_keys: bool
-) -> list[Any]:
+def committed(store: MemoryRows, index: Index, value: Any, writes: Writes, snapshot: int, with_keys: bool) -> list[Any]:
     """Return the rows, or (key, row) pairs, that have an index value at `snapshot` and whose keys are not in `writes`."""
     keys = index._keys(value)
     if writes:
@@ -332,7 +333,7 @@ def committed(
 
 
 def _visible(
-    store: "MemoryStore", index: Index, value: Any, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool
+    store: MemoryRows, index: Index, value: Any, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool
 ) -> list[Any]:
     found = []
     for key in dict.fromkeys(keys):

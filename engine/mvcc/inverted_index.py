@@ -78,11 +78,7 @@ class InvertedIndex(ComputedIndex):
         """Replace the postings. The parts of an ordered index stay empty."""
         super().adopt(Index.new_entries(self, is_ordered=True), disposal or Disposal(entries))
         self._postings: Postings = entries
-
-    def share_entries(self, former: Index) -> None:
-        """Like `Index.share_entries`."""
-        assert isinstance(former, InvertedIndex)
-        self.adopt(former._postings, former.disposal)
+        self._entries = entries
 
     def _split(self) -> int:
         return self.width - 1
@@ -122,25 +118,11 @@ class InvertedIndex(ComputedIndex):
         for found, batch in zip(moves, (keys, former, rows), strict=True):
             found.extend(compress(batch, changed))
 
-    def move_many(self, moves: Moves, version: int) -> None:
-        """Apply the result of `find_moves`."""
-        keys, former, rows = moves
-        self.remove_many(keys, former, version)
-        self._postings.add_many(self.pairs(keys, rows))
-
-    def add_many(self, rows: Any) -> None:
-        """Add rows with new keys."""
-        self._postings.add_many(self.pairs(rows, rows.values()))
-
     def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
         """Remove existing rows."""
         if keys:
             note_changed(self._former_values(), keys, version)
             self._postings.remove_many(self.pairs(keys, former))
-
-    def discard(self, rows: Any) -> None:
-        """Like `Index.discard`."""
-        self._postings.remove_many(self.pairs(rows, rows.values()))
 
     def check(self, rows: Mapping[Key, Row]) -> None:
         """Raise InternalError if the entries disagree with the rows."""

@@ -1,10 +1,10 @@
-"""Finds the keys of the rows that a transaction must test for a search in inverted indexes."""
+"""What the stores share in a search of inverted indexes: its form, and the matches among own writes."""
 
 from collections.abc import Iterable, Sequence
 from sys import maxsize
-from typing import TYPE_CHECKING, Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias
 
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex, SearchedEntries
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.inverted_index import InvertedIndex
 from exdbsql.engine.mvcc.keys import canonical
 from exdbsql.engine.mvcc.overlay import Overlay
@@ -13,43 +13,10 @@ from exdbsql.engine.mvcc.versions import Key
 from exdbsql.schema.values.spans import Span, span_of_point
 from exdbsql.schema.values.typed_value import TypedValue
 
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.memory_store import MemoryStore
-
 Branch: TypeAlias = tuple[InvertedIndex | ExclusionIndex, Sequence[Condition]]
 """The rows that match all conditions in one index. A search is the union of its branches."""
 
 _FEW_WRITES: Final = 8
-
-
-def search(
-    store: "MemoryStore", branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int
-) -> list[Key] | None:
-    """Return distinct keys that include those of all visible matches, or None if an index may have more than `most`.
-
-    The result is `Matches` only if the transaction sees the committed entries.
-    """
-    if overlay is not None and overlay.is_spilled:
-        return None
-    found: list[Key] = []
-    for index, conditions in branches:
-        if isinstance(index, ExclusionIndex):
-            if (keys := _overlapping_keys(index, conditions, snapshot, overlay, most)) is None:
-                return None
-            found = list(dict.fromkeys(found + keys))
-            continue
-        keys = find(index._postings, conditions, most)
-        if keys is None:
-            return None
-        if overlay is not None:
-            keys += own_candidates(overlay, index, conditions)
-        if store.table.changed_at > snapshot:
-            keys += index.changed_keys(snapshot)
-        elif not found and overlay is None:
-            found = keys
-            continue
-        found = list(dict.fromkeys(found + keys))
-    return found
 
 
 def own_candidates(
@@ -76,18 +43,3 @@ def overlap_probe(index: ExclusionIndex, conditions: Sequence[tuple[int, Any]]) 
     if span is None:  # every range contains the empty one
         return None
     return [comparison.group_of(operands)] if all(at in operands for at in comparison.equal) else None, span
-
-
-def _overlapping_keys(
-    index: ExclusionIndex, conditions: Sequence[Condition], snapshot: int, overlay: Overlay | None, most: int
-) -> list[Key] | None:
-    """Return keys that include those of all visible matches of a query, or None if it must scan the table."""
-    entries, probe = index._entries, overlap_probe(index, conditions)
-    assert isinstance(entries, SearchedEntries)
-    keys = probe and entries.overlapping(*probe, most)
-    if keys is not None and overlay is not None:
-        keys += own_candidates(overlay, index, conditions)
-    if keys is not None and index.store.changed_at > snapshot:
-        gone = index._former_values()
-        keys += [key for value in list(gone) for key in list(gone[value])]
-    return keys

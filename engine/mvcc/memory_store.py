@@ -1,56 +1,38 @@
-"""In-memory table storage: a dict of the newest committed rows, and version chains for older snapshots.
-
-A commit holds the commit lock and takes these steps in order:
-
-1. Set `changed_at` of the table to the new version.
-2. Store a key's preimage in `_chains`, then change its row.
-3. Store a lost index value in `_gone`, then change the index. This may come before the change of the row.
-4. After the last table, publish the version to new snapshots.
-
-Readers hold no lock and use the reverse order. They read `_rows` or an index in one atomic call
-(:mod:`exdbsql.engine.mvcc.atomic`), then read `changed_at`. If it is not above the snapshot, the result is valid.
-Otherwise `_chains` has every preimage they need. A visibility check thus costs one comparison per call.
-
-A snapshot may open at any time, so chains are always stored. They are dropped after the commit if no snapshot needs
-them.
-"""
+"""The storage interface for a table in memory, and its commits. :mod:`.memory_rows` describes the data."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from itertools import compress, islice, repeat
-from operator import is_not, itemgetter, not_
+from operator import is_not, not_
 from sys import getsizeof
 from typing import Any, Final
 
 from exdbsql.engine.mvcc import (
     estimates,
-    fixed_point,
     history,
     index_reads,
-    inverted_scan,
     scan_cache,
+    searches,
     short_scan,
     table_scans,
 )
 from exdbsql.engine.mvcc.advisory_work import advisory
 from exdbsql.engine.mvcc.apply_code import compile_and_apply
-from exdbsql.engine.mvcc.atomic import copy_of
-from exdbsql.engine.mvcc.batches import CACHED_ROWS, LARGEST_BATCH
+from exdbsql.engine.mvcc.batches import CACHED_ROWS
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.index_build import IndexBuild
 from exdbsql.engine.mvcc.builds.inverted_build import InvertedBuild
 from exdbsql.engine.mvcc.builds.table_build import Conversion, TableBuild
-from exdbsql.engine.mvcc.converting_rows import ConvertingRows, as_dict
-from exdbsql.engine.mvcc.disposal import LARGE, Disposal, Footprint
+from exdbsql.engine.mvcc.converting_rows import ConvertingRows
+from exdbsql.engine.mvcc.disposal import LARGE, Footprint
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
 from exdbsql.engine.mvcc.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.index import Index, Moves
 from exdbsql.engine.mvcc.journal import Journal
 from exdbsql.engine.mvcc.memory import ROW_BYTES
-from exdbsql.engine.mvcc.recent_commits import RecentCommits, keys_since
-from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
-from exdbsql.engine.mvcc.scan_replay import ChangedRow
-from exdbsql.engine.mvcc.storage import NEWEST, Inheritance, Storage, Writes
+from exdbsql.engine.mvcc.memory_rows import MemoryRows
+from exdbsql.engine.mvcc.scan_cache import forget
+from exdbsql.engine.mvcc.storage import NEWEST, Inheritance
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.takeover import Takeover
 from exdbsql.engine.mvcc.versions import (
@@ -61,7 +43,6 @@ from exdbsql.engine.mvcc.versions import (
     Preimage,
     Row,
     longer,
-    row_at,
     row_before,
     thinned,
     trimmed,
@@ -72,56 +53,10 @@ from exdbsql.schema.errors import Error, InternalError
 
 _LINK_DEPTH: Final = 1
 _SAMPLED_ROWS: Final = 8
-_FEW_KEYS: Final = 16
 
 
-class MemoryStore(Storage):
-    """The rows of one table in memory. The `Index` objects of the table hold its index entries.
-
-    Attributes:
-        _rows: newest committed rows by key. Read it with atomic calls only. After ALTER TABLE, another mapping stands
-            for the dict for a while (:mod:`exdbsql.engine.mvcc.converting_rows`).
-        _scans: lists that scans have made (:mod:`exdbsql.engine.mvcc.scan_cache`), or None.
-        _scan_changes: what commits have changed since, all of it after the version `_changes_from`.
-        _chains: what older snapshots need, by key (:mod:`exdbsql.engine.mvcc.versions`).
-        _recent: see :mod:`exdbsql.engine.mvcc.recent_commits`.
-        _has_gone: whether a commit may have added to `_gone` of an index since the last pruning.
-        _deep: keys whose chains want thinning.
-    """
-
-    __slots__ = (
-        "_chains",
-        "_changes_from",
-        "_credit",
-        "_deep",
-        "_disposal",
-        "_has_gone",
-        "_predecessor",
-        "_recent",
-        "_rows",
-        "_scan_changes",
-        "_scans",
-        "_staggering",
-        "_swept_floor",
-        "disk",
-        "table",
-    )
-
-    def __init__(self, table: TableStore) -> None:
-        self.table, self.disk = table, None
-        self._rows: dict[Key, Row] = {}
-        self._disposal = Disposal(self._rows)
-        self._staggering: Staggering | None = None
-        self._scans: ScanCache | None = None
-        self._scan_changes: list[ChangedRow] = []
-        self._changes_from = table.changed_at
-        self._chains: dict[Key, Chain] = {}
-        self._recent: RecentCommits = ()
-        self._credit = 0
-        self._has_gone = False
-        self._swept_floor = -1
-        self._predecessor: MemoryStore | None = None
-        self._deep: list[Key] = []
+class MemoryStore(MemoryRows):
+    """Adds index reads, commits and schema changes to the rows."""
 
     def beside(self, table: TableStore) -> "MemoryStore":
         return MemoryStore(table)
@@ -139,7 +74,7 @@ class MemoryStore(Storage):
     lookup = index_reads.lookup
     seek = index_reads.seek
     read_range = index_reads.read_range
-    search = inverted_scan.search
+    search = searches.search
     estimate_value = estimates.estimate_value
     estimate_range = estimates.estimate_range
     distinct = estimates.distinct
@@ -152,51 +87,8 @@ class MemoryStore(Storage):
     count_short = short_scan.count_short
     list_keys = short_scan.list_keys
     cached_columns = scan_cache.columns
-    cached_integers = fixed_point.integers
+    cached_integers = scan_cache.integers
     cached = scan_cache.derived
-
-    def get(self, key: Key, snapshot: int) -> Row | None:
-        row = self._rows.get(key)
-        return row_at(key, self._chains.get(key), row, snapshot) if key in self._chains else row
-
-    def get_many(self, keys: Collection[Key], snapshot: int = NEWEST) -> list[Any]:
-        get = self._rows.get
-        try:  # one `itemgetter` call lets the processor overlap the cache misses
-            rows = [*(itemgetter(*keys)(self._rows) if _FEW_KEYS < len(keys) <= LARGEST_BATCH else map(get, keys))]
-        except KeyError:
-            rows = [*map(get, keys)]
-        if self.table.changed_at <= snapshot or self._chains.keys().isdisjoint(keys):
-            return rows
-        return list(map(row_at, keys, map(self._chains.get, keys), rows, repeat(snapshot)))
-
-    def rows_at(self, snapshot: int = NEWEST, writes: Writes | None = None) -> Mapping[Key, Row]:
-        rows = copy_of(self._rows) if isinstance(self._rows, dict) else as_dict(self._rows)
-        changed = self.changed_keys(snapshot)
-        for changes in (zip(changed, self.get_many(changed, snapshot), strict=True), (writes or {}).items()):
-            for key, row in changes:
-                if row is None:
-                    rows.pop(key, None)
-                else:
-                    rows[key] = row
-        return rows
-
-    def changed_since(self, key: Key, snapshot: int) -> bool:
-        chain = self._chains.get(key)
-        return chain is not None and chain[0] > snapshot
-
-    def changed_keys(self, snapshot: int, among: Collection[Key] | None = None) -> list[Key]:
-        if self.table.changed_at <= snapshot:
-            return []
-        chains = self._chains
-        if (
-            isinstance(among, dict)
-            and len(chains) < len(among)
-            and among.keys().isdisjoint(self.changed_keys(snapshot))
-        ):
-            return []  # a long transaction asks for all its writes in each statement
-        among = keys_since(self, snapshot) if among is None else among
-        keys = list(chains) if among is None else filter(chains.__contains__, among)
-        return [key for key in keys if chains[key][0] > snapshot]
 
     def conflicting(self, index: ExclusionIndex, value: Any) -> Iterable[tuple[Any, Key]]:
         entries: Any = index._entries
@@ -208,23 +100,6 @@ class MemoryStore(Storage):
         if newest and not newest.keys().isdisjoint(values):
             return True
         return self.table.changed_at > snapshot and not self._former_values(index).keys().isdisjoint(values)
-
-    def _former_values(self, index: Index) -> dict[Any, Any]:
-        """Like `Index._former_values`. The chains serve a primary index, unless its entries are shared."""
-        return self._chains if index.is_primary and not index._gone else index._former_values()
-
-    def highest_keys(self) -> Iterable[Key]:
-        return self._rows
-
-    def count(self) -> int:
-        return len(self._rows)
-
-    def count_at(self, snapshot: int) -> int | None:
-        count = self.count()
-        return count if self.table.changed_at <= snapshot else None
-
-    def version_count(self) -> int:
-        return len(self._chains)
 
     def has_cached_rows(self) -> bool:
         return (scans := self._scans) is not None and scans.version == self.table.changed_at and ROWS in scans.lists
@@ -248,11 +123,6 @@ class MemoryStore(Storage):
 
     def load(self, rows: Mapping[Key, Row]) -> None:
         self._adopt_rows(rows if isinstance(rows, dict) else dict(rows), self.table.size_of_rows(rows.values()))
-
-    def _adopt_rows(self, rows: dict[Key, Row], size: int, disposal: Disposal | None = None) -> None:
-        """Replace the rows. `disposal` is that of the rows' other owner."""
-        self._rows, self.table.size, self._disposal = rows, size, disposal or Disposal(rows)
-        self.table.newest = rows.get
 
     def apply_again(self, version: int, writes: Mapping[Key, Row | None]) -> None:
         """Finish an `apply` that was interrupted at an unknown point: what it did is recognised by its links."""
@@ -322,13 +192,12 @@ class MemoryStore(Storage):
         self.table.sharing.note_size(len(self._rows))
         if len(self._rows) >= LARGE_KEYS:
             dicts: list[dict[Key, Any]] = [self._chains, self.table.touched]
-            dicts += (
-                []
-                if self.table.distributed is None or self.table.distributed.is_on_disk
-                else [self.table.distributed._by_key]
-            )
+            if self.table.distributed is not None and isinstance(dots := self.table.distributed.storage.by_key, dict):
+                dicts.append(dots)
             self._staggering = self._staggering or Staggering()
-            self._staggering.advance(dicts + [index._entries.hashed for index in self.table._all_indexes()])
+            self._staggering.advance(
+                dicts + [index._entries.hashed for index in self.table._all_indexes() if not index.is_inverted]
+            )
 
     def _delete_many(self, version: int, all_keys: list[Key]) -> list[Row]:
         """Delete the rows that exist, and return them."""

@@ -10,7 +10,8 @@ from collections.abc import Collection, Iterable, Mapping
 from itertools import filterfalse, islice
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.entries import Buckets, add_to_bucket, keys_of_bucket
+from exdbsql.engine.mvcc.entries import Buckets, add_to_bucket, count_keys, keys_of_bucket
+from exdbsql.engine.mvcc.entry_counts import in_range
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import ALL_GROUPS, OUTSIDE, Index
 from exdbsql.engine.mvcc.sorted_set import Bound, within
@@ -151,6 +152,19 @@ class Overlay:
             return self.writes.keys_with(index, value, limit)
         bucket = self._entries(index, False).buckets.get(value)
         return list(islice(bucket, limit)) if type(bucket) is dict else keys_of_bucket(bucket)
+
+    def estimate_value(self, index: Index, value: Any) -> int:
+        """Estimate the own rows that have a value."""
+        if not isinstance(self.writes, dict):
+            return self.writes.estimate(index, (value, False), (value, True))
+        own = self.entries(index).buckets.get(value)
+        return 0 if own is None else count_keys([own])
+
+    def estimate_range(self, index: Index, start: Bound, stop: Bound) -> int:
+        """Estimate the own rows between two bounds."""
+        if not isinstance(self.writes, dict):
+            return self.writes.estimate(index, start, stop)
+        return in_range(self._entries(index, True), start, stop, True)
 
     def own_conflicts(self, index: ExclusionIndex, value: Any) -> Iterable[tuple[Any, Key]]:
         """Return the (value, key) pairs of own rows that conflict with a value."""

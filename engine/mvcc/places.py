@@ -12,6 +12,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.memory_store import MemoryStore
 from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.schema.model.table import Table
 
 
@@ -25,6 +26,13 @@ def new_table(definition: Table, version: int, disk: Disk | None = None, *, size
 def place_on_disk(table: TableStore, disk: Disk) -> None:
     """Put an empty table that nobody reads yet on a disk."""
     table.use(DiskStore(table, disk))
+
+
+def reset_dots(table: TableStore) -> Dots:
+    """Give a DISTRIBUTED table new, empty dots in the place of its rows."""
+    dots = table.distributed = Dots()
+    move_dots(dots, table.storage.disk)
+    return dots
 
 
 def borrowed_table(

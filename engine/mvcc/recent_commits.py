@@ -5,12 +5,9 @@ changes anything. Each record names the version before it, so a reader notices a
 """
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from exdbsql.engine.mvcc.versions import Key
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 RecentCommits = tuple[tuple[int, int, tuple[Key, ...]], ...]
 """The table's version before each commit, its version afterwards and the written keys, newest first."""
@@ -20,16 +17,17 @@ _COMMITS: Final = 64
 _KEYS_PER_COMMIT: Final = 256
 
 
-def note_commit(store: "MemoryStore", version: int, keys: Collection[Key]) -> None:
-    """Record a commit. The caller holds the commit lock."""
+def with_commit(recent: RecentCommits, before: int, version: int, keys: Collection[Key]) -> RecentCommits:
+    """Return the records after a commit."""
     is_small = len(keys) <= _KEYS_PER_COMMIT
-    store._recent = ((store.table.changed_at, version, tuple(keys)), *store._recent[:_COMMITS]) if is_small else ()
+    return ((before, version, tuple(keys)), *recent[:_COMMITS]) if is_small else ()
 
 
-def keys_since(store: "MemoryStore", snapshot: int) -> Collection[Key] | None:
-    """Return at least the keys that commits have changed after a snapshot, or None if they are not all recorded."""
-    known_from = store.table.changed_at
-    recent = store._recent
+def keys_since(known_from: int, recent: RecentCommits, snapshot: int) -> Collection[Key] | None:
+    """Return at least the keys that commits have changed after a snapshot, or None if they are not all recorded.
+
+    `known_from` is the table's `changed_at`, read before `recent`.
+    """
     if not recent or recent[-1][0] > snapshot:
         return None
     found: list[Key] = []

@@ -15,12 +15,10 @@ import secrets
 import time
 from collections.abc import Callable, Iterable
 from itertools import chain
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema.base.locks import new_lock
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
 
 _EPOCH_2025_MS: Final = 1_735_689_600_000
 _LATEST_MS: Final = 15 << 36
@@ -44,7 +42,7 @@ class RowIds:
         self._next = 1
         self._next_wide: int | None = None  # None in a standalone database
 
-    def allocate(self, store: "TableStore", count: int, has_rows: Callable[[range], bool]) -> range:
+    def allocate(self, store: TableStore, count: int, has_rows: Callable[[range], bool]) -> range:
         """Return IDs for new rows. `has_rows` tells whether the transaction sees a row with one of some IDs."""
         if self._next_wide is None:
             return self._take(count)
@@ -63,12 +61,12 @@ class RowIds:
             end = self._next = self._next + count
         return range(end - count, end)
 
-    def follow(self, stores: "Iterable[TableStore]") -> None:
+    def follow(self, stores: Iterable[TableStore]) -> None:
         """Continue after the highest ID in these tables, before a standalone database has sessions."""
         keys = (
             chain(
                 store.storage.highest_keys(),
-                [store.distributed.highest_row_id()] if store.distributed else (),
+                [store.distributed.storage.highest_row_id()] if store.distributed else (),
             )
             for store in stores
             if store.key_of is None

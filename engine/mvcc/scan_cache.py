@@ -6,7 +6,7 @@ The lists are shared and must not be modified. Commits record their changes, and
 the list (:mod:`exdbsql.engine.mvcc.scan_replay`). After many changes the lists are dropped, so they do not retain dead
 values.
 
-One atomic C call builds a list (:mod:`exdbsql.engine.mvcc.memory_store`). The list is valid for all snapshots from
+One atomic C call builds a list (:mod:`exdbsql.engine.mvcc.memory_rows`). The list is valid for all snapshots from
 `changed_at` on, provided that this version was published before the call and is unchanged after it. The recorded
 changes are then complete, because commits record before they publish.
 
@@ -19,19 +19,19 @@ count towards the memory limit, are cached only if they fit, and are evicted whe
 from array import array
 from collections.abc import Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
+from decimal import Decimal
 from math import isnan
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from exdbsql.engine.mvcc import fixed_point
 from exdbsql.engine.mvcc.atomic import copy_of
-from exdbsql.engine.mvcc.fixed_point import BYTES
 from exdbsql.engine.mvcc.gc_tuning import untrack
-from exdbsql.engine.mvcc.scan_replay import Step, applied, replayed
+from exdbsql.engine.mvcc.memory_rows import MemoryRows
+from exdbsql.engine.mvcc.scan_replay import NUMBER_BYTES, ScanCache, applied, replayed
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.versions import ROWS, Key, Row
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.memory_store import MemoryStore
+from exdbsql.schema.base.size_limits import POINTER_BYTES
 
 MOST_CHANGES: Final = 256
 """So many changed rows are noted; with more the lists are made anew."""
@@ -40,50 +40,12 @@ _LONG: Final = 2000
 """Shorter lists are made anew sooner than the places of changed rows are found."""
 
 _MOST_DERIVED: Final = 8
-_POINTER: Final = 8
-_NUMBER: Final = 32
-
-
-class ScanCache:
-    """The cached lists of a table at one version.
-
-    Attributes:
-        version: the table's `changed_at` for these lists.
-        keys: the row keys in list order; None if later changes cannot be applied.
-        steps: the row changes since the oldest list was built.
-        lists: by column position, the number of steps applied and the list.
-        read_once: the positions of columns whose numbers have not been copied yet.
-        fixed: by column position, a numeric list, its scaled integers, and whether conversion was attempted.
-        derived: caches that are valid at every version (see `derived`). Each has a method ``size``.
-        unnoted: the row changes since the last use of `derived` that were too many to record.
-    """
-
-    __slots__ = ("derived", "fixed", "keys", "lists", "read_once", "steps", "unnoted", "version")
-
-    def __init__(self, version: int, keys: list[Key] | None, steps: tuple[Step, ...] = ()) -> None:
-        self.version = version
-        self.keys = keys
-        self.steps = steps
-        self.read_once: dict[int, bool] = {}
-        self.lists: dict[int, tuple[int, list[Any]]] = {}
-        self.fixed: dict[int, tuple[list[Any], list[int] | None, bool]] = {}
-        self.derived: dict[Hashable, Any] = {}
-        self.unnoted = 0
-
-    def size(self) -> int:
-        """Estimated bytes that the lists take."""
-        lists = list(self.lists.values())
-        numbers = sum(len(values) for _, values in lists if values and type(values[0]) in (int, float))
-        kept = sum(len(values) for _, values in lists) + len(self.keys or ())
-        fixed = sum(len(made) for _, made, _ in list(self.fixed.values()) if made is not None)
-        others = sum(cache.size() for cache in list(self.derived.values()))
-        return kept * _POINTER + numbers * (_NUMBER - _POINTER) + fixed * BYTES + others
 
 
 # what commits call, under the commit lock and before they publish
 
 
-def note_change(store: "MemoryStore", version: int, key: Key, is_new: bool, row: Row | None) -> None:
+def note_change(store: MemoryRows, version: int, key: Key, is_new: bool, row: Row | None) -> None:
     """Record one row change for the scan cache."""
     changes = store._scan_changes
     if len(changes) >= MOST_CHANGES:
@@ -97,7 +59,7 @@ def note_change(store: "MemoryStore", version: int, key: Key, is_new: bool, row:
     changes.append((version, key, is_new, row))
 
 
-def note_changes(store: "MemoryStore", version: int, writes: Mapping[Key, Row | None]) -> None:
+def note_changes(store: MemoryRows, version: int, writes: Mapping[Key, Row | None]) -> None:
     """Record upcoming row changes for the scan cache."""
     if len(writes) > MOST_CHANGES:
         forget(store, version, len(writes))
@@ -106,7 +68,7 @@ def note_changes(store: "MemoryStore", version: int, writes: Mapping[Key, Row | 
         note_change(store, version, key, key not in store._rows, row)
 
 
-def forget(store: "MemoryStore", version: int, changes: int | None = None) -> None:
+def forget(store: MemoryRows, version: int, changes: int | None = None) -> None:
     """Drop the lists: what commits up to `version` have changed is not known.
 
     The derived caches stay while the number of `changes` is small for the table, because they may retain dead rows.
@@ -123,7 +85,7 @@ def forget(store: "MemoryStore", version: int, changes: int | None = None) -> No
 # what scans call
 
 
-def derived(store: "MemoryStore", key: Hashable, make: Callable[[], Any]) -> Any:
+def derived(store: MemoryRows, key: Hashable, make: Callable[[], Any]) -> Any:
     """The cache that a batch form keeps under `key`. A table keeps only the most recently made ones."""
     scans = store._scans
     if scans is None:
@@ -138,7 +100,7 @@ def derived(store: "MemoryStore", key: Hashable, make: Callable[[], Any]) -> Any
 
 
 def columns(
-    store: "MemoryStore", snapshot: int, positions: Sequence[int], writes: Writes | None, room: int | None
+    store: MemoryRows, snapshot: int, positions: Sequence[int], writes: Writes | None, room: int | None
 ) -> list[list[Any]] | None:
     """See `Shortcuts.cached_columns`. Return None after a newer commit or many `writes`."""
     found = None if writes and len(writes) > MOST_CHANGES else _shared(store, snapshot, positions, room)
@@ -155,8 +117,29 @@ def columns(
     return None if made is None else [applied(values, made[1], at) for at, values in zip(positions, lists, strict=True)]
 
 
+def integers(
+    store: MemoryRows, position: int, values: list[Decimal], scale: int, room: int | None = None
+) -> list[int] | None:
+    """See `Shortcuts.cached_integers`."""
+    scans = store._scans
+    kept = None if scans is None else scans.lists.get(position)
+    if scans is None or kept is None or kept[1] is not values or len(values) < fixed_point.LEAST_ROWS:
+        return None  # a list that nobody else will ask for
+    known = scans.fixed.get(position)
+    if known is None or known[0] is not values:
+        scans.fixed[position] = values, None, False
+        return None
+    _, made, is_tried = known
+    if not is_tried and (room is None or room >= len(values) * fixed_point.BYTES):
+        made = fixed_point.as_integers(values, scale)
+        if made is not None:
+            untrack(made)  # it is long, and stays
+        scans.fixed[position] = values, made, True
+    return made
+
+
 def _shared(
-    store: "MemoryStore", snapshot: int, positions: Sequence[int], room: int | None
+    store: MemoryRows, snapshot: int, positions: Sequence[int], room: int | None
 ) -> tuple[ScanCache, list[list[Any]]] | None:
     changed_at = store.table.changed_at
     if changed_at > snapshot:
@@ -190,7 +173,7 @@ def _shared(
                 return None
             scans.read_once[position] = position != ROWS
             if room is not None:
-                room -= len(made) * (_POINTER if position == ROWS else _NUMBER)
+                room -= len(made) * (POINTER_BYTES if position == ROWS else NUMBER_BYTES)
         untrack(made)  # it may be long, and stay
         if room is None or room >= 0:
             scans.lists[position] = len(scans.steps), made
@@ -198,16 +181,16 @@ def _shared(
     return scans, found
 
 
-def _keep_keys(store: "MemoryStore", scans: ScanCache, room: int | None) -> None:
+def _keep_keys(store: MemoryRows, scans: ScanCache, room: int | None) -> None:
     """Record the keys of a long table, so that later changes can be applied to its lists."""
-    if len(store._rows) >= _LONG and (room is None or room >= len(store._rows) * _POINTER):
+    if len(store._rows) >= _LONG and (room is None or room >= len(store._rows) * POINTER_BYTES):
         keys = list(store._rows)
         if store.table.changed_at == scans.version:
             untrack(keys)
             scans.keys = keys
 
 
-def _replayed(store: "MemoryStore", scans: ScanCache | None, changed_at: int) -> ScanCache | None:
+def _replayed(store: MemoryRows, scans: ScanCache | None, changed_at: int) -> ScanCache | None:
     changes = list(store._scan_changes)  # Read before `_changes_from`, which tells whether the list is complete.
     if scans is None or scans.keys is None or not store._changes_from <= scans.version <= changed_at:
         return None
@@ -227,16 +210,11 @@ def _replayed(store: "MemoryStore", scans: ScanCache | None, changed_at: int) ->
     return made
 
 
-def _copy_numbers(store: "MemoryStore", position: int, values: list[Any]) -> None:
+def _copy_numbers(store: MemoryRows, position: int, values: list[Any]) -> None:
     """Replace the numbers of a shared list by equal ones, in one step that other readers cannot observe."""
     kind = store.table.definition.columns[position].type
     with suppress(TypeError):  # a NULL
         if kind.is_integer:
             values[:] = array("q", values).tolist()
-        elif kind.is_float and has_no_nan(values):
+        elif kind.is_float and not isnan(sum(values)):  # One NaN makes the sum NaN.
             values[:] = array("d", values).tolist()
-
-
-def has_no_nan(values: Sequence[float]) -> bool:
-    """Whether there is surely no NaN among floats, the quick way: their sum is a number."""
-    return not isnan(sum(values))

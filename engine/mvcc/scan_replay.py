@@ -1,14 +1,16 @@
-"""Applies row changes to the lists in :mod:`exdbsql.engine.mvcc.scan_cache`.
+"""The lists of :mod:`exdbsql.engine.mvcc.scan_cache`, and how row changes apply to them.
 
 The lists follow dict order: an updated row stays in place, a new row is appended, and a deletion closes the gap. Rows
 are located by bisection if the keys ascend, and otherwise by a limited number of linear searches.
 """
 
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.fixed_point import BYTES
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.size_limits import POINTER_BYTES
 
 ChangedRow = tuple[int, Key, bool, Row | None]
 """(version of the commit, key, whether the row is new, what it became; None: it went)."""
@@ -71,3 +73,42 @@ def _searched(keys: list[Key], key: Key) -> int:
         return keys.index(key)
     except ValueError:
         return -1
+
+
+NUMBER_BYTES: Final = 32
+
+
+class ScanCache:
+    """The cached lists of a table at one version.
+
+    Attributes:
+        version: the table's `changed_at` for these lists.
+        keys: the row keys in list order; None if later changes cannot be applied.
+        steps: the row changes since the oldest list was built.
+        lists: by column position, the number of steps applied and the list.
+        read_once: the positions of columns whose numbers have not been copied yet.
+        fixed: by column position, a numeric list, its scaled integers, and whether conversion was attempted.
+        derived: caches that are valid at every version (see `derived`). Each has a method ``size``.
+        unnoted: the row changes since the last use of `derived` that were too many to record.
+    """
+
+    __slots__ = ("derived", "fixed", "keys", "lists", "read_once", "steps", "unnoted", "version")
+
+    def __init__(self, version: int, keys: list[Key] | None, steps: tuple[Step, ...] = ()) -> None:
+        self.version = version
+        self.keys = keys
+        self.steps = steps
+        self.read_once: dict[int, bool] = {}
+        self.lists: dict[int, tuple[int, list[Any]]] = {}
+        self.fixed: dict[int, tuple[list[Any], list[int] | None, bool]] = {}
+        self.derived: dict[Hashable, Any] = {}
+        self.unnoted = 0
+
+    def size(self) -> int:
+        """Estimated bytes that the lists take."""
+        lists = list(self.lists.values())
+        numbers = sum(len(values) for _, values in lists if values and type(values[0]) in (int, float))
+        kept = sum(len(values) for _, values in lists) + len(self.keys or ())
+        fixed = sum(len(made) for _, made, _ in list(self.fixed.values()) if made is not None)
+        others = sum(cache.size() for cache in list(self.derived.values()))
+        return kept * POINTER_BYTES + numbers * (NUMBER_BYTES - POINTER_BYTES) + fixed * BYTES + others

@@ -5,20 +5,18 @@ One version comparison validates the result, so the snapshot need not be registe
 """
 
 from itertools import islice
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.atomic import first_of
 from exdbsql.engine.mvcc.entries import LONG_QUEUE, count_keys, keys_of_buckets
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import canonical
+from exdbsql.engine.mvcc.memory_rows import MemoryRows
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.versions import Key, Row
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 _ORDERED: Final = 256
 """A shorter range is always listed in index order, so that ties and sums agree with those of `read_short`."""
@@ -27,7 +25,7 @@ _PROBED: Final = 32
 """Looking up each integer of a narrower range is cheaper than searching for its bounds."""
 
 
-def scan_short(store: "MemoryStore", offset: int, limit: int, snapshot: int) -> dict[Key, Row] | None:
+def scan_short(store: MemoryRows, offset: int, limit: int, snapshot: int) -> dict[Key, Row] | None:
     """See `Shortcuts.scan_short`."""
     try:
         rows = dict(islice(store._rows.items(), offset, offset + limit))
@@ -36,14 +34,14 @@ def scan_short(store: "MemoryStore", offset: int, limit: int, snapshot: int) -> 
     return None if store.table.changed_at > snapshot else rows
 
 
-def first_keys(store: "MemoryStore", count: int) -> list[Key] | None:
+def first_keys(store: MemoryRows, count: int) -> list[Key] | None:
     """See `Shortcuts.first_keys`."""
     keys = first_of(store._rows, count)
     return keys + first_of(store._chains, count - len(keys))
 
 
 def read_short(
-    store: "MemoryStore",
+    store: MemoryRows,
     index: Any,
     prefix: Any,
     near: Bound,
@@ -96,7 +94,7 @@ def read_short(
 
 
 def read_group(
-    store: "MemoryStore", index: Any, values: Row, reverse: bool, limit: int | None, snapshot: int, own: Any
+    store: MemoryRows, index: Any, values: Row, reverse: bool, limit: int | None, snapshot: int, own: Any
 ) -> list[Row] | None:
     """See `Shortcuts.read_group`."""
     prefix = (tuple(map(canonical, values)) if index.order.may_be_nan else values)[index._entries.head]
@@ -108,7 +106,7 @@ def read_group(
     return found if limit or found is None or len(found) < SHORT_RANGE else None
 
 
-def list_keys(store: "MemoryStore", index: Index | None, start: Bound, stop: Bound, snapshot: int) -> list[Key] | None:
+def list_keys(store: MemoryRows, index: Index | None, start: Bound, stop: Bound, snapshot: int) -> list[Key] | None:
     """See `Shortcuts.list_keys`."""
     if store.table.changed_at > snapshot:
         return None
@@ -124,7 +122,7 @@ def list_keys(store: "MemoryStore", index: Index | None, start: Bound, stop: Bou
     return None if store.table.changed_at > snapshot else keys
 
 
-def seek_short(store: "MemoryStore", index: Index, value: Any, limit: int, snapshot: int, own: Any) -> list[Any] | None:
+def seek_short(store: MemoryRows, index: Index, value: Any, limit: int, snapshot: int, own: Any) -> list[Any] | None:
     """Like `read_short`, for one value of a secondary index."""
     version, bucket = store.table.changed_at, index._buckets.get(value)
     if version > snapshot:
@@ -147,7 +145,7 @@ def seek_short(store: "MemoryStore", index: Index, value: Any, limit: int, snaps
 
 
 def count_short(
-    store: "MemoryStore", index: Any, prefix: Any, start: Bound, stop: Bound, snapshot: int, own: Any
+    store: MemoryRows, index: Any, prefix: Any, start: Bound, stop: Bound, snapshot: int, own: Any
 ) -> int | None:
     """Count the rows of a range without reading them. Return None if the table has changed or has own writes."""
     if store.table in own or store.table.changed_at > snapshot:

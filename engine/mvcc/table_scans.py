@@ -6,19 +6,17 @@ their row ids are listed first, which takes 8 bytes per row.
 
 from collections.abc import Callable, Iterator
 from itertools import chain, islice
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.batches import CACHED_ROWS
 from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.index_reads import RemovedEntries
+from exdbsql.engine.mvcc.memory_rows import MemoryRows
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.storage import AFTER_ALL, Select
 from exdbsql.engine.mvcc.versions import Key, Row
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 LISTED_ROWS: Final = 100_000
 """The keys of any table up to this size are listed, which takes a millisecond and keeps the order of its rows."""
@@ -29,7 +27,7 @@ _Batch = tuple[list[Key], list[Row]]
 
 
 def scan(
-    store: "MemoryStore",
+    store: MemoryRows,
     snapshot: int,
     select: Select,
     with_keys: bool,
@@ -55,14 +53,14 @@ def scan(
     yield [row for row in select(visible.items() if with_keys else visible.values()) if key_of(row) not in seen]
 
 
-def export(store: "MemoryStore", snapshot: int, size: int) -> Iterator[_Batch]:
+def export(store: MemoryRows, snapshot: int, size: int) -> Iterator[_Batch]:
     """See `Storage.export`."""
     if store.table.primary is not None and len(store._rows) > LISTED_ROWS:
         return _by_index(snapshot, store, store.table.primary, size)
     return _by_key_list(snapshot, store, size)
 
 
-def _by_index(snapshot: int, store: "MemoryStore", index: Index, size: int) -> Iterator[_Batch]:
+def _by_index(snapshot: int, store: MemoryRows, index: Index, size: int) -> Iterator[_Batch]:
     """Like `Storage.read_range`, but it resolves versions by batch and not by row."""
     removed, sorted_keys = RemovedEntries(), 0
     after: Bound = None
@@ -82,12 +80,12 @@ def _by_index(snapshot: int, store: "MemoryStore", index: Index, size: int) -> I
         after = keys[-1], True
 
 
-def _by_key_list(snapshot: int, store: "MemoryStore", size: int, after: Bound = None) -> Iterator[_Batch]:
+def _by_key_list(snapshot: int, store: MemoryRows, size: int, after: Bound = None) -> Iterator[_Batch]:
     for keys in _listed_keys(snapshot, store, size):
         yield _visible(snapshot, store, keys if after is None else [key for key in keys if after[0] < key])
 
 
-def _listed_keys(snapshot: int, store: "MemoryStore", size: int) -> Iterator[list[Key]]:
+def _listed_keys(snapshot: int, store: MemoryRows, size: int) -> Iterator[list[Key]]:
     keys = list(store._rows)
     untrack(keys)
     # A key that was deleted between the snapshot and the list has a chain.
@@ -104,7 +102,7 @@ def _listed_keys(snapshot: int, store: "MemoryStore", size: int) -> Iterator[lis
         yield [unlisted.pop() for _ in range(min(size, len(unlisted)))]
 
 
-def _visible(snapshot: int, store: "MemoryStore", keys: list[Key]) -> _Batch:
+def _visible(snapshot: int, store: MemoryRows, keys: list[Key]) -> _Batch:
     rows = store.get_many(keys, snapshot)
     if all(rows):
         return keys, rows

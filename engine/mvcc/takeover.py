@@ -10,25 +10,23 @@ readers then check each key against the rows, as in any old snapshot. The list o
 
 from collections.abc import Collection
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from exdbsql.engine.mvcc.advisory_work import size_estimate
 from exdbsql.engine.mvcc.converting_rows import ConvertingRows
 from exdbsql.engine.mvcc.history import chains_after_deletion, gone_from, merged
 from exdbsql.engine.mvcc.index import Gone, Index, LazyGone
+from exdbsql.engine.mvcc.memory_rows import MemoryRows
 from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.storage import AFTER_ALL
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.memory_store import MemoryStore
-    from exdbsql.engine.mvcc.table import TableStore
 
 
 class Takeover:
     """The :class:`~exdbsql.engine.mvcc.storage.Inheritance` of a store in memory."""
 
-    def __init__(self, store: "MemoryStore", old: "MemoryStore", without: Collection[Key]) -> None:
+    def __init__(self, store: MemoryRows, old: MemoryRows, without: Collection[Key]) -> None:
         self._store, self._old = store, old
         self._omitted = {key: row for key in without if (row := old.table.newest(key)) is not None}
         self._indexes: dict[Index, Index] = {}
@@ -66,7 +64,7 @@ class Takeover:
         self._store.table.changed_at = version
 
 
-def _all_gone(store: "MemoryStore", index: Index, earlier: Gone | LazyGone) -> dict[Any, Any]:
+def _all_gone(store: MemoryRows, index: Index, earlier: Gone | LazyGone) -> dict[Any, Any]:
     if index.is_primary:
         return chains_after_deletion(store, AFTER_ALL)
     gone = gone_from(index, store._rows.items(), AFTER_ALL)
@@ -74,9 +72,7 @@ def _all_gone(store: "MemoryStore", index: Index, earlier: Gone | LazyGone) -> d
 
 
 @size_estimate
-def converted_size(
-    old: "TableStore", store: "TableStore", projection: Projection, omitted: Collection[Row] = ()
-) -> int:
+def converted_size(old: TableStore, store: TableStore, projection: Projection, omitted: Collection[Row] = ()) -> int:
     """Estimate the bytes of inherited rows. The long values of a dropped column count until the conversion ends.
 
     The `omitted` rows need not have the types of `store`, so only `old` can measure them.

@@ -10,9 +10,7 @@ new *lineage*, which later changes of the row inherit. A receiver thus tells the
 Nor can that node tell whether a received version descends from an evicted one. A change of it begins a *branch*: a
 lineage that encodes the received dot. Branches are even numbers, and the lineages of inserts are odd.
 
-A log per origin maps the current counters to their keys, in blocks (:mod:`.counter_ranges`). The changes that a vector
-does not cover are thus found and counted block by block. Readers share the blocks, and a writer copies a shared block
-before it changes it. An origin with no current dot has no log. :mod:`.disk.dots` holds the dots of a table on disk.
+A store in memory or on disk (:mod:`.dot_storage`) finds the dot of a key, and the keys that a vector does not cover.
 
 A vector permanently retains every origin that changed the table. Measured cost per origin: 93 bytes of memory, and 16
 bytes in each frame with a vector (the target's reply and every thousand rows sent). With 10,000 origins, that is 0.9 MB
@@ -23,18 +21,18 @@ unknown one. A node that missed the pruning would restore deleted rows or report
 """
 
 import os
-from bisect import bisect_right
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from hashlib import blake2b
 from itertools import islice
 from operator import itemgetter
-from typing import TYPE_CHECKING, ClassVar, Final, TypeAlias
+from typing import TYPE_CHECKING, Final, TypeAlias
 
+from exdbsql.engine.mvcc import memory_dots
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.counter_ranges import CounterRanges, split_at
-from exdbsql.engine.mvcc.dot_blocks import Block, LineageBlock, dots_in, part_of, with_lineages
-from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.dot_blocks import Block, dots_in
+from exdbsql.engine.mvcc.dot_storage import DotStorage
+from exdbsql.engine.mvcc.memory_dots import MemoryDots
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.hybrid_clock import next_counter
@@ -47,14 +45,9 @@ if TYPE_CHECKING:
 KeyDots: TypeAlias = list[tuple[Key, Dot]]
 StoreDots: TypeAlias = "tuple[TableStore, KeyDots | DotRun]"
 
-BLOCK_BITS: Final = 10
-"""A block is full with 2 ** BLOCK_BITS dots."""
-COMPACT_AT: Final = frozenset({4, 32, 256})
-"""A block is copied when it shrinks to one of these sizes, because a dict keeps its largest allocation."""
 BULK: Final = 64
 """More dots at once than this are recorded as one."""
 
-_origin: Final = itemgetter(0)
 _counter: Final = itemgetter(1)
 NODE_BITS: Final = 16
 _RESOLUTION_MARK: Final = 0x7F << 56
@@ -155,40 +148,28 @@ class Dots:
         vector: covers all dots. It is the version vector, unless `knowledge` is partial.
         highest: the highest counter of `vector`.
         conflicts: the conflicts that this node has resolved.
+        storage: has the dots. A move replaces it, because the successors of a table share this object.
         get: returns the dot of a row or tombstone, or None.
+        get_many, assign, forget: those of `storage`. They leave the vector as it is.
         floor: tombstones that this vector covers may be gone.
         swept: no tombstone that this vector covers is left, so a sweep begins after it.
         epoch: a random value that changes when a dot under `vector` arrives, and at a restart.
     """
-
-    __slots__ = (
-        "_by_key",
-        "_knowledge",
-        "_logs",
-        "_shared",
-        "conflicts",
-        "epoch",
-        "floor",
-        "get",
-        "highest",
-        "swept",
-        "vector",
-    )
-
-    is_on_disk: ClassVar[bool] = False
 
     def __init__(self) -> None:
         self.vector: dict[int, int] = {}
         self.highest = 0
         self.conflicts = ConflictLog()
         self._knowledge = Knowledge()
-        self._by_key: dict[Key, Dot] = {}
-        self.get: Callable[[Key], Dot | None] = self._by_key.get
         self.floor: dict[int, int] = {}
         self.swept: dict[int, int] = {}
         self.epoch = os.urandom(8)
-        self._logs: dict[int, CounterRanges[Block]] = {}
-        self._shared: set[int] = set()  # the ids of the blocks that a reader may hold
+        self.use(MemoryDots())
+
+    def use(self, storage: DotStorage) -> None:
+        """Keep the dots in this store from now on."""
+        operations = storage.by_key.get, storage.get_many, storage.assign, storage.forget
+        self.storage, (self.get, self.get_many, self.assign, self.forget) = storage, operations
 
     @property
     def knowledge(self) -> Knowledge:
@@ -207,27 +188,15 @@ class Dots:
 
     def items(self) -> Collection[tuple[Key, Dot]]:
         """The keys and dots of all rows and tombstones."""
-        return self._by_key.items()
-
-    def get_many(self, keys: Sequence[Key]) -> list[Dot | None]:
-        """Return the result of `get` for each key."""
-        return list(map(self.get, keys))
-
-    def oldest(self) -> dict[int, int]:
-        """Return the lowest counter of each origin that has a row or tombstone."""
-        return {origin: min(log[min(log)]) for origin, log in self._logs.items()}
-
-    def highest_row_id(self) -> int:
-        """Return the highest integer key of a table without a primary key, or 0."""
-        return max((key for key in self._by_key if type(key) is int), default=0)
+        return self.storage.by_key.items()
 
     def record(self, made: KeyDots | DotRun) -> None:
         """Record the new dots of changed rows, and advance the vector."""
-        if isinstance(made, DotRun) or len(made) > BULK:
+        if isinstance(made, DotRun) or len(made) > BULK or not isinstance(self.storage, MemoryDots):
             self._record_many(made)
             return
         for key, dot in made:
-            self._assign_one(key, dot)
+            self.storage._assign_one(key, dot)
             if dot[1] > self.vector.get(dot[0], 0):
                 self.highest = max(self.highest, dot[1])
                 self.vector[dot[0]] = dot[1]
@@ -245,7 +214,7 @@ class Dots:
     def _record_many(self, made: KeyDots | DotRun) -> None:
         if isinstance(made, DotRun):
             rest = self.listed(made)
-            while batch := list(islice(rest, 1 << BLOCK_BITS)):
+            while batch := list(islice(rest, 1 << memory_dots.BLOCK_BITS)):
                 self._record_many(batch)
             return
         dots = list(map(itemgetter(1), made))
@@ -259,139 +228,25 @@ class Dots:
             yield from made
             return
         numbered = enumerate(made.writes.items(), made.first)
-        while batch := [(counter, key, row is not None) for counter, (key, row) in islice(numbered, 1 << BLOCK_BITS)]:
+        while batch := [
+            (counter, key, row is not None) for counter, (key, row) in islice(numbered, 1 << memory_dots.BLOCK_BITS)
+        ]:
             for (counter, key, has_row), former in zip(batch, self.get_many([one[1] for one in batch]), strict=True):
                 if has_row or former:
                     yield key, _next_dot(made.origin, counter, former, made.lineage)
 
-    def assign(self, keys: Sequence[Key], dots: Sequence[Dot]) -> None:
-        """Set the dots of distinct keys without advancing the vector."""
-        counters = list(map(_counter, dots))
-        if len(set(map(_origin, dots))) != 1 or counters != sorted(counters):
-            for key, dot in zip(keys, dots, strict=True):
-                self._assign_one(key, dot)
-        else:
-            self._unlog(filter(None, map(self._by_key.get, keys)))
-            origin, at = dots[0][0], 0
-            while at < len(counters):
-                block = self._block_for(origin, counters[at])
-                in_range = bisect_right(counters, self._logs[origin].last_of(counters[at]), at)
-                stop = min(in_range, at + (1 << BLOCK_BITS) - len(block))
-                block.update(zip(counters[at:stop], keys[at:stop], strict=True))
-                self._log_lineages(dots[at:stop])
-                at = stop
-            self._by_key.update(zip(keys, dots, strict=True))
-        untrack(self._by_key)
-
-    def _assign_one(self, key: Key, dot: Dot) -> None:
-        self._add_to_block(key, dot)
-        former = self._by_key.get(key)
-        if former is not None and former[:2] != dot[:2]:
-            self._unlog((former,))
-        untrack(dot)  # otherwise the next collections would visit all of `_by_key`
-        if type(key) is tuple:
-            untrack(key)
-        self._by_key[key] = dot
-
-    def _add_to_block(self, key: Key, dot: Dot) -> None:
-        self._block_for(dot[0], dot[1])[dot[1]] = key
-        if len(dot) == 3:
-            self._log_lineages((dot,))
-
-    def _log_lineages(self, dots: Sequence[Dot]) -> None:
-        """The dots are in one writable block."""
-        log = self._logs[dots[0][0]]
-        start = log.start_of(dots[0][1])
-        log[start] = with_lineages(log[start], dots)
-
-    def _block_for(self, origin: int, counter: int) -> Block:
-        """Return the writable block of a counter, with room for it."""
-        log = self._logs.get(origin)
-        if log is None:
-            log = self._logs[origin] = CounterRanges()
-        start = log.start_of(counter)
-        block = log.get(start)
-        if block is None:
-            log.put(start, {})
-        elif len(block) >> BLOCK_BITS:
-            middle, moved = split_at(counter, sorted(one for one in block if one >= counter), len(block))
-            log.put(middle, part_of(block, moved))
-            for one in moved:
-                del self._writable(log, start)[one]
-            if moved:
-                self._compact(origin, start)
-            start = log.start_of(counter)
-        elif id(block) not in self._shared:
-            return block
-        return self._writable(log, start)
-
-    def _writable(self, log: CounterRanges[Block], start: int) -> Block:
-        block = log[start]
-        if id(block) not in self._shared:
-            return block
-        log[start] = block.copy()
-        self._shared.discard(id(block))
-        return log[start]
-
-    def _unlog(self, dots: Iterable[Dot]) -> None:
-        block: Block = {}
-        block_origin = start = -1
-        for dot in dots:
-            origin, counter = dot[0], dot[1]
-            if origin != block_origin or counter not in block:  # neighbours usually share a block
-                log = self._logs.get(origin)
-                if log is None or (found := log.start_of(counter)) not in log:
-                    continue
-                block, block_origin, start = self._writable(log, found), origin, found
-            block.pop(counter, None)
-            if type(block) is LineageBlock:
-                block.lineages.pop(counter, None)
-            if not block:
-                self._logs[origin].remove(start)
-                if not self._logs[origin]:
-                    del self._logs[origin]
-            elif len(block) in COMPACT_AT and start != self._logs[origin].starts[-1]:
-                self._compact(origin, start)
-                block = self._logs[origin][start]
-
-    def _compact(self, origin: int, start: int) -> None:
-        log = self._logs[origin]
-        log[start] = part_of(log[start], log[start])
-
     def rebuild(self, made: KeyDots | DotRun) -> None:
         """As `record`, where an earlier `record` of the same dots was interrupted."""
-        self._logs = {}
-        for key, dot in self._by_key.items():
-            self._add_to_block(key, dot)
+        self.storage.repair()
         self.record(made)
-
-    def forget(self, keys: Iterable[Key]) -> None:
-        """Remove the dots of rows without leaving tombstones."""
-        self._unlog([self._by_key.pop(key) for key in keys if key in self._by_key])
-
-    def _blocks(self, low: Mapping[int, int], high: Mapping[int, int], *, shares: bool) -> Iterator[tuple[int, Block]]:
-        for origin in sorted([one for one, last in high.items() if low.get(one, 0) < last and one in self._logs]):
-            log, known = self._logs[origin], low.get(origin, 0)
-            for start in log.overlapping(known + 1, high[origin]):
-                block = log[start]
-                if start <= known:
-                    block = part_of(block, filter(known.__lt__, block))
-                elif shares:
-                    self._shared.add(id(block))
-                if block:
-                    yield origin, block
 
     def blocks_unknown_to(self, vector: Mapping[int, int]) -> Iterator[tuple[int, Block]]:
         """The dots that `vector` does not cover, as (origin, block). Later changes do not affect the result."""
-        return self.blocks_between(vector, self.vector)
-
-    def blocks_between(self, low: Mapping[int, int], high: Mapping[int, int]) -> Iterator[tuple[int, Block]]:
-        """Like `blocks_unknown_to` for `low`, without the blocks that lie beyond `high`."""
-        return iter(list(self._blocks(low, high, shares=True)))
+        return self.storage.blocks_between(vector, self.vector)
 
     def count_unknown_to(self, vector: Mapping[int, int]) -> int:
         """The number of rows and tombstones that `vector` does not cover."""
-        return sum(len(block) for _, block in self._blocks(vector, self.vector, shares=False))
+        return self.storage.count_between(vector, self.vector)
 
     def batches_unknown_to(self, vector: Mapping[int, int]) -> Iterator[KeyDots]:
         """Like `blocks_unknown_to`, as keys with their dots, ordered by origin and counter."""
@@ -401,7 +256,7 @@ class Dots:
     def forget_tombstones(self, store: "TableStore", known_to_all: Mapping[int, int]) -> Iterator[tuple[int, int]]:
         """Drop the tombstones that `known_to_all` covers. Each step yields how many dots it has read and dropped."""
         epoch = self.epoch
-        for origin, block in self.blocks_between(self.swept, known_to_all):
+        for origin, block in self.storage.blocks_between(self.swept, known_to_all):
             known = known_to_all.get(origin, 0)
             gone = {
                 counter: key

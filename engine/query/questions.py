@@ -12,7 +12,7 @@ from math import prod
 from typing import Any, Final, NamedTuple, Protocol
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.estimates import positions
+from exdbsql.engine.mvcc.entry_counts import positions
 from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.overlay import Overlay

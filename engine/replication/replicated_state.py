@@ -20,7 +20,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.disk.copies import row_batches
+from exdbsql.engine.mvcc.derived_rows import sized_batches
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.certification import Remembered
@@ -127,7 +127,7 @@ def table_chunks(
 ) -> Iterator[bytes]:
     """These rows of a table, which nobody changes meanwhile, as chunks within the bounds; 0 bytes: any size."""
     by_column = by_column and suits_columns(min(len(rows), max_rows), len(store.definition.columns))
-    for keys, values in row_batches(rows, max_rows):
+    for keys, values in sized_batches(rows, max_rows):
         row_ids = None if store.key_of is not None else keys
         yield from _row_chunks(store.definition.id, row_ids, values, max_bytes, by_column)
 

@@ -133,7 +133,7 @@ def _blocks_in_gaps(dots: Dots, wanted: DotSet) -> Iterator[tuple[int, Block]]:
     low = dots.vector | {origin: edges[0] for origin, edges in wanted.edges.items()}
     return (
         (origin, part_of(block, (counter for counter in block if (origin, counter) in wanted)))
-        for origin, block in dots.blocks_between(low, wanted.bound)
+        for origin, block in dots.storage.blocks_between(low, wanted.bound)
     )
 
 

@@ -28,7 +28,7 @@ def inventory_of(database: "EngineState", store: TableStore, dots: Dots) -> Inve
     knowledge = dots.knowledge
     absent = {}
     if knowledge.evicted:
-        absent = dots.vector | {origin: counter - 1 for origin, counter in dots.oldest().items()}
+        absent = dots.vector | {origin: counter - 1 for origin, counter in dots.storage.oldest().items()}
     return Inventory(knowledge, form_of(store, database.dictionary), absent)
 
 
@@ -68,7 +68,7 @@ def _cleared_prefix(store: TableStore, dots: Dots, cleared: DotSet) -> Steps[dic
     epoch, cleared = dots.epoch, cleared | DotSet.up_to(dots.swept)
     prefix = cleared.bound
     for origin, gaps in (DotSet.up_to(prefix) - cleared).edges.items():
-        for _, block in dots.blocks_between({origin: gaps[0]}, {origin: gaps[-1]}):
+        for _, block in dots.storage.blocks_between({origin: gaps[0]}, {origin: gaps[-1]}):
             needed = [at for at, key in block.items() if (origin, at) not in cleared and store.newest(key) is None]
             yield len(block)
             if needed:
@@ -98,7 +98,7 @@ def _evict(database: "EngineState", store: TableStore, dots: Dots, handed: Mappi
     if covers_all(dots.swept, handed):
         return
     epoch = dots.epoch
-    for keys in pieces(key for _, block in dots.blocks_between(dots.swept, handed) for key in block.values()):
+    for keys in pieces(key for _, block in dots.storage.blocks_between(dots.swept, handed) for key in block.values()):
         found = zip(keys, dots.get_many(keys), strict=True)
         gone = {key: dot for key, dot in found if dot and covers(handed, dot) and store.newest(key) is None}
         evict_keys(database, store, gone, ())

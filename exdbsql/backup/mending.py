@@ -15,7 +15,7 @@ from exdbsql.engine.log.redo import read
 from exdbsql.engine.log.unapplied import describe
 from exdbsql.engine.mvcc.batches import CACHED_ROWS
 from exdbsql.engine.mvcc.definition_compiler import compiler
-from exdbsql.engine.mvcc.disk.copies import row_batches
+from exdbsql.engine.mvcc.derived_rows import sized_batches
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.storage import Writes
@@ -163,7 +163,7 @@ class MendedEngine(Engine):
         """An exchange finds a DISTRIBUTED row by its dot."""
         for store in self.tables.values():
             if (dots := store.distributed) is not None:
-                for keys, rows in row_batches(store.rows_at(), CACHED_ROWS):
+                for keys, rows in sized_batches(store.rows_at(), CACHED_ROWS):
                     with self.commit_lock:
                         found = zip(keys, rows, dots.get_many(keys), strict=True)
                         super().publish([(store, {key: row for key, row, dot in found if not dot})], self.head[1])

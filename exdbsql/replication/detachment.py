@@ -19,11 +19,10 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.definition_changes import checked_indexes
 from exdbsql.engine.ddl.node_local_rows import another_origin, is_recorded, successors
 from exdbsql.engine.mvcc.batches import CACHED_ROWS, batches_of
-from exdbsql.engine.mvcc.disk.copies import row_batches
-from exdbsql.engine.mvcc.disk.dots import move_dots
+from exdbsql.engine.mvcc.derived_rows import sized_batches
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disk.store import staged_like
-from exdbsql.engine.mvcc.places import frozen_copy
+from exdbsql.engine.mvcc.places import frozen_copy, reset_dots
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dots, KeyDots
@@ -193,9 +192,8 @@ class KeptTables:
         kept.distributed = store.distributed
         engine.origin = another_origin(store, engine.origin)
         if store.distributed is not None:
-            store.distributed = Dots()
+            reset_dots(store)
         if store.is_on_disk:
-            move_dots(store.distributed, engine.disk)
             replace_rows(engine, store, staged_like(store, engine.disk))
         engine.publish([(store, dict.fromkeys(store.rows_at()))], engine.head[1], ())
         aside.tables[kept] = {one for one in store.reserved.key_holders() if isinstance(one, PreparedCommit)}
@@ -308,9 +306,9 @@ class KeptTables:
 
 
 def _restored_rows(old: TableStore, store: TableStore) -> Iterator[Writes]:
-    for keys, rows in row_batches(old.rows_at(), CACHED_ROWS):
+    for keys, rows in sized_batches(old.rows_at(), CACHED_ROWS):
         yield dict(compress(zip(keys, rows, strict=True), _are_restored(old, store, keys)))
-    for keys, _ in row_batches(store.rows_at(), CACHED_ROWS):
+    for keys, _ in sized_batches(store.rows_at(), CACHED_ROWS):
         yield {key: None for key in compress(keys, _are_restored(old, store, keys)) if old.newest(key) is None}
 
 

@@ -1,7 +1,7 @@
 """Builds the entries of an index."""
 
 from collections.abc import Callable, Iterable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from exdbsql.engine.mvcc.builds.build import Delta, Source
 from exdbsql.engine.mvcc.builds.entries_build import EntriesBuild
@@ -11,13 +11,11 @@ from exdbsql.engine.mvcc.exclusion_index import SearchedEntries
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.index import OUTSIDE, Gone, Index
 from exdbsql.engine.mvcc.keys import sorted_values
+from exdbsql.engine.mvcc.memory_rows import MemoryRows
 from exdbsql.engine.mvcc.sorted_set import SortedBlocks
 from exdbsql.engine.mvcc.versions import Chain, Key, Row, row_before
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.memory_store import MemoryStore
 
 
 class IndexBuild(EntriesBuild):
@@ -25,7 +23,7 @@ class IndexBuild(EntriesBuild):
 
     def __init__(
         self,
-        store: "MemoryStore",
+        store: MemoryRows,
         index: Index,
         source: Source,
         duplicate: Callable[[Any], Error] | None,

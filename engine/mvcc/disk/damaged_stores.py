@@ -6,7 +6,7 @@ from typing import NoReturn, cast
 from exdbsql.engine.disk.errors import DiskError, is_damage
 from exdbsql.engine.disk.key_space import KeySpace, prefix_of
 from exdbsql.engine.mvcc.disk.dot_space import DotSpace
-from exdbsql.engine.mvcc.disk.dots import DiskDots, open_dots
+from exdbsql.engine.mvcc.disk.dots import open_dots, space_of_dots
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
 from exdbsql.engine.mvcc.disk.store import DiskStore, staged_like
 from exdbsql.engine.mvcc.version_vectors import KeyDots
@@ -43,7 +43,7 @@ def make_unreadable(store: DiskStore, version: int, error: DiskError) -> None:
 
 
 def _spaces(store: DiskStore) -> list[KeySpace]:
-    dots = [store.table.distributed._space.space] if isinstance(store.table.distributed, DiskDots) else []
+    dots = [] if (stored := space_of_dots(store.table.distributed)) is None else [stored.space]
     return [store._contents.rows, *store._contents.spaces.values(), *dots]
 
 
@@ -82,10 +82,10 @@ class ReadableCopy:
         lost: _Ranges = []
         for _, datas in store._contents.rows.readable_batches(lost):
             self.staged.fill(dict(map(store._contents.layouts.decode, datas)))
-        if isinstance(store.table.distributed, DiskDots):
-            for batch in self._readable_dots(store.table.distributed._space, lost):
-                self._dots.write([key for key, _ in batch], [dot for _, dot in batch])
-            self.has_lost_dots = len(self._dots) - self._counter < len(store.table.distributed._space)
+        if (old := space_of_dots(store.table.distributed)) is not None:
+            for batch in self._readable_dots(old, lost):
+                self._dots.assign([key for key, _ in batch], [dot for _, dot in batch])
+            self.has_lost_dots = len(self._dots) - self._counter < len(old)
 
     def _readable_dots(self, old: DotSpace, lost_rows: _Ranges) -> Iterator[KeyDots]:
         lost_dots: _Ranges = []
@@ -114,6 +114,6 @@ class ReadableCopy:
 
     def install_dots(self) -> None:
         """Give the table the copied dots."""
-        if isinstance(dots := self._store.table.distributed, DiskDots):
+        if (dots := self._store.table.distributed) is not None and isinstance(dots.storage, DotSpace):
             vector = dots.vector | ({self._origin: self._counter} if self._counter else {})
             open_dots(dots, self._store.disk, [self._dots.space.number, self._dots.spans(), vector, {}])

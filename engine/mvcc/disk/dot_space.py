@@ -21,6 +21,7 @@ from typing import Any, Final
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.counter_ranges import LAST_COUNTER, CounterRanges, split_at
 from exdbsql.engine.mvcc.dot_blocks import Block, with_lineages
+from exdbsql.engine.mvcc.dot_storage import DotStorage
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.types.codec import pack, unpack
@@ -32,14 +33,12 @@ _WITH_LINEAGE: Final = Struct(">xQQq")
 
 Span = tuple[int, int]
 """An origin, and the first counter of the span."""
-CounterRange = tuple[int, int, int]
-"""An origin, the counter before the range, and its last counter."""
 
 DOT_KEYS: Final = b"\0", b"\1"
 """The range of the pairs that lead from a dot to its key."""
 
 
-class DotSpace(Mapping[Key, Dot]):
+class DotSpace(Mapping[Key, Dot], DotStorage):
     """Dots by key, and keys by dot. `counts` has the number of dots in each span that has any, by origin."""
 
     def __init__(self, space: KeySpace, counts: Iterable[tuple[Span, int]] = ()) -> None:
@@ -51,6 +50,10 @@ class DotSpace(Mapping[Key, Dot]):
     def spans(self) -> list[tuple[Span, int]]:
         """Return the counts as the constructor takes them."""
         return [((origin, start), count) for origin, spans in self.counts.items() for start, count in spans.items()]
+
+    @property
+    def by_key(self) -> Mapping[Key, Dot]:
+        return self
 
     def __len__(self) -> int:
         return sum(sum(spans.values()) for spans in list(self.counts.values()))
@@ -65,14 +68,13 @@ class DotSpace(Mapping[Key, Dot]):
         return dot
 
     def get_many(self, keys: Sequence[Key]) -> list[Dot | None]:
-        """Return the dot of each key, or None."""
         if not self.counts:
             return [None] * len(keys)
         return [data and _dot(data) for data in self.space.get_many(list(map(encode_key, keys)))]
 
-    def write(self, keys: Sequence[Key], dots: Sequence[Dot | None]) -> None:
+    def assign(self, keys: Sequence[Key], dots: Sequence[Dot | None]) -> None:
         """Set the dots of distinct keys. None removes one. The call may be repeated after an interrupt."""
-        self._finish()
+        self.repair()
         encoded = list(map(encode_key, keys))
         pairs: dict[bytes, bytes | None] = dict.fromkeys(filter(None, self.space.get_many(encoded)))
         added, removed = _by_origin(filter(None, dots)), _by_origin(map(_DOT.unpack_from, pairs))
@@ -81,9 +83,13 @@ class DotSpace(Mapping[Key, Dot]):
         pairs.update((dot, pack(key)) for key, dot in zip(keys, packed, strict=True) if dot)
         pairs.update(zip(encoded, packed, strict=True))
         self._unfinished = pairs, counts
-        self._finish()
+        self.repair()
 
-    def _finish(self) -> None:
+    def forget(self, keys: Iterable[Key]) -> None:
+        if gone := list(keys):
+            self.assign(gone, [None] * len(gone))
+
+    def repair(self) -> None:
         if self._unfinished is not None:
             pairs, counts = self._unfinished
             self.space.write(pairs.items())
@@ -126,8 +132,10 @@ class DotSpace(Mapping[Key, Dot]):
             if not spans:
                 del self.counts[origin]
 
-    def blocks(self, ranges: Sequence[CounterRange]) -> Iterator[tuple[int, Block]]:
-        """Return the present dots in some ranges, as (origin, block)."""
+    def blocks_between(self, low: Mapping[int, int], high: Mapping[int, int]) -> Iterator[tuple[int, Block]]:
+        ranges = [
+            (one, low.get(one, 0), high[one]) for one in sorted(self.counts) if low.get(one, 0) < high.get(one, 0)
+        ]
         space = self.space.pinned() if ranges else self.space
         return ((one[0], _block(*batch)) for one in ranges for batch in space.batches(*_bounds(*one)))
 
@@ -136,8 +144,8 @@ class DotSpace(Mapping[Key, Dot]):
         for dots, keys in self.space.readable_batches(lost):
             yield [(_key(key), _dot(dot)) for dot, key in zip(dots, keys, strict=True) if dot < b"\1"]
 
-    def count_after(self, known: Mapping[int, int]) -> int:
-        """Count the dots of the given origins that follow their counters."""
+    def count_between(self, low: Mapping[int, int], high: Mapping[int, int]) -> int:
+        known = {origin: counter for origin, last in high.items() if (counter := low.get(origin, 0)) < last}
         total = 0
         for origin in known.keys() & self.counts.keys():
             spans, counter = self.counts[origin], known[origin]
@@ -150,11 +158,9 @@ class DotSpace(Mapping[Key, Dot]):
         return total
 
     def oldest(self) -> dict[int, int]:
-        """Return the lowest counter of each origin."""
         return dict(_DOT.unpack_from(self.space.read(_DOT.pack(origin, 0), count=1)[0][0]) for origin in self.counts)
 
     def highest_row_id(self) -> int:
-        """Return the highest key that is a hidden row id, or 0."""
         dots = self.space.read(encode_key(0), None, True, 1)[1]
         return int(_key(self.space.get_many(dots)[0])) if dots else 0
 

@@ -9,7 +9,7 @@ from weakref import ref
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.entry_keys import END, encode_bounds, entry_keys
 from exdbsql.engine.mvcc.disk.index_reads import bounds_of
-from exdbsql.engine.mvcc.estimates import own_in_range, own_with_value, positions
+from exdbsql.engine.mvcc.entry_counts import positions
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.sorted_set import Bound
@@ -77,13 +77,13 @@ def estimate_value(store: "DiskStore", index: Index, value: Any, overlay: Overla
     if index.is_primary:
         return 1
     count = _between(store._contents, index, *bounds_of(index, value))
-    return count if overlay is None else count + own_with_value(overlay, index, value)
+    return count if overlay is None else count + overlay.estimate_value(index, value)
 
 
 def estimate_range(store: "DiskStore", index: Index, start: Bound, stop: Bound, overlay: Overlay | None = None) -> int:
     """See `Storage.estimate_range`."""
     count = _between(store._contents, index, *encode_bounds(index, start, stop))
-    return count if overlay is None else count + own_in_range(overlay, index, start, stop)
+    return count if overlay is None else count + overlay.estimate_range(index, start, stop)
 
 
 def distinct(store: "DiskStore", index: Index, columns: int) -> int | None:

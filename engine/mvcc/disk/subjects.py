@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from exdbsql.engine.disk.key_space import PREFIX_BYTES
-from exdbsql.engine.mvcc.disk.dots import DiskDots
+from exdbsql.engine.mvcc.disk.dots import space_of_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema.base.stored_names import bare_name
@@ -19,8 +19,8 @@ def subject_of(reference: Callable[[], _Database | None], key: bytes) -> str:
     number, database = int.from_bytes(key[:PREFIX_BYTES]), reference()
     for store in () if database is None else database.tables_by_id.copy().values():
         if isinstance(storage := store.storage, DiskStore):
-            contents, dots = storage._contents, store.distributed
-            if contents.rows.number == number or (isinstance(dots, DiskDots) and dots._space.space.number == number):
+            contents, dots = storage._contents, space_of_dots(store.distributed)
+            if contents.rows.number == number or (dots is not None and dots.space.number == number):
                 return f'table "{bare_name(store.name)}"'
             for index in store.secondary_indexes():
                 if (space := contents.spaces.get(index)) is not None and space.number == number:

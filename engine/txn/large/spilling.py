@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Final
 from weakref import WeakKeyDictionary
 
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.memory import COLUMN_BYTES, ROW_BYTES, rows_size_function
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.storage import Writes
@@ -56,10 +55,10 @@ def sampled_size(rows: list[Row], measure: Measure) -> int:
 
 def replaced_bytes(store: TableStore, count: int) -> int:
     """Estimate the old rows of a table on disk that a commit reads into memory, unless its writes are spilled."""
-    if not isinstance(store, DiskStore):
+    if not store.is_on_disk:
         return 0
     return count * (
-        ROW_BYTES + COLUMN_BYTES * len(store.definition.columns) + store.stored_bytes() // (store.count() or 1)
+        ROW_BYTES + COLUMN_BYTES * len(store.definition.columns) + store.storage.stored_bytes() // (store.count() or 1)
     )
 
 

@@ -134,7 +134,7 @@ def test_memory_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     assert before - engine.scan_bytes == 1000 * fixed_point.BYTES
     values = scans.lists[1][1]
     store = engine.tables["t"]
-    assert [fixed_point.integers(store.storage, 1, values, 2, room) for room in (10**9, 10**4, 10**9)] == [
+    assert [store.storage.cached_integers(1, values, 2, room) for room in (10**9, 10**4, 10**9)] == [
         None,
         None,
         made,

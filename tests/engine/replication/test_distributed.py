@@ -253,7 +253,7 @@ def test_finding_what_is_unknown_looks_at_nothing_else() -> None:
             Counted.looks += 1
             return super().get(key, default)
 
-    dots._by_key = Counted(dots._by_key)
+    dots.storage.by_key = Counted(dots.storage.by_key)
     assert unknown_to(dots, {0: 4990}) == [(key, (0, key + 1)) for key in range(4990, 5000)]
     assert Counted.looks == 0
 
@@ -269,7 +269,7 @@ def test_many_dots_are_recorded_like_one_after_another(commits: list[list[tuple[
             one_by_one.record([dot])
         if dots:
             together._record_many(dots)
-        assert one_by_one._by_key == together._by_key
+        assert one_by_one.storage.by_key == together.storage.by_key
         assert one_by_one.vector == together.vector
         for upto in (0, 5, 50):
             vector = dict.fromkeys(range(3), upto)
@@ -280,7 +280,7 @@ def test_replaced_dots_leave_the_log() -> None:
     dots = Dots()
     for counter in range(1, 5001):
         dots.record([(counter % 7, (0, counter))])
-    assert list(map(len, dots._logs[0].values())) == [7]
+    assert list(map(len, dots.storage._logs[0].values())) == [7]
     assert sorted(counter for _, (_, counter) in unknown_to(dots, {})) == list(range(4994, 5001))
 
 
@@ -289,7 +289,7 @@ def test_lives_without_a_standing_dot_leave_no_log() -> None:
     dots = Dots()
     for life in range(1, 1001):
         dots.record([(key, (life << 16, key + 1)) for key in range(3)])
-    assert list(dots._logs) == [1000 << 16]
+    assert list(dots.storage._logs) == [1000 << 16]
     assert [dot for _, dot in unknown_to(dots, {})] == [(1000 << 16, n) for n in (1, 2, 3)]
     assert len(dots.vector) == 1000
 

@@ -14,8 +14,9 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log import redo
-from exdbsql.engine.mvcc import version_vectors
+from exdbsql.engine.mvcc import memory_dots
 from exdbsql.engine.mvcc.disk import dot_space
+from exdbsql.engine.mvcc.disk.dot_space import DotSpace
 from exdbsql.engine.mvcc.disk.dots import DotsMove, move_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.version_vectors import Dots
@@ -89,7 +90,7 @@ def start(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("seed", range(3))
 def test_dots_answer_alike_before_during_and_after_moves(seed, monkeypatch):
-    monkeypatch.setattr(version_vectors, "BLOCK_BITS", 2)
+    monkeypatch.setattr(memory_dots, "BLOCK_BITS", 2)
     monkeypatch.setattr(dot_space, "SPAN_BITS", 3)
     rng, model, dots = random.Random(seed), Dots(), Dots()
     keys = [(number, "k") for number in range(40)]
@@ -108,7 +109,7 @@ def test_dots_answer_alike_before_during_and_after_moves(seed, monkeypatch):
                 one.forget(gone)
             assert list(chain(*captured)) == expected
             assert (dots.get_many(keys), len(dots.items())) == (model.get_many(keys), len(model.items()))
-            assert dots.is_on_disk is (40 <= turn < 90)
+            assert isinstance(dots.storage, DotSpace) is (40 <= turn < 90)
 
 
 def test_recovery_restores_saved_dots_and_those_of_spilled_commits(start):
@@ -122,7 +123,7 @@ def test_recovery_restores_saved_dots_and_those_of_spilled_commits(start):
     node.run("COMMIT")
     assert node.exchange.tombstones("t") == 11
     again = start(node)
-    assert again.store.distributed.is_on_disk and again.state() == node.state()
+    assert isinstance(again.store.distributed.storage, DotSpace) and again.state() == node.state()
 
 
 def test_a_target_moves_to_disk_beside_commits(start):
@@ -133,7 +134,11 @@ def test_a_target_moves_to_disk_beside_commits(start):
     for step, _ in enumerate(target.prepare(source)):
         if target.engine.placement.moves:
             target.run("UPDATE t SET body = ? WHERE id = 2001", [str(step)])
-    assert target.store.is_on_disk and target.store.distributed.is_on_disk and target.store.newest(2001)[3] != "x"
+    assert (
+        target.store.is_on_disk
+        and isinstance(target.store.distributed.storage, DotSpace)
+        and target.store.newest(2001)[3] != "x"
+    )
     run_steps(target.exchange.finish("op", True))
     run_steps(source.pull(target))
     assert source.state() == target.state()

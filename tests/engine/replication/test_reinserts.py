@@ -8,7 +8,7 @@ import pytest
 
 import exdbsql
 from exdbsql.commands.exchange_tables import ExchangeTables
-from exdbsql.engine.mvcc import conflict_log, version_vectors
+from exdbsql.engine.mvcc import conflict_log, memory_dots
 from exdbsql.engine.replication import pieces
 from tests.exchange_network import Network
 
@@ -20,7 +20,7 @@ AGAIN = "INSERT INTO t VALUES (1, 7)"
 def start(request, tmp_path, monkeypatch):
     """The site has sent rows 1 to 9, and has evicted the odd ones. It had evicted row 0 before it inserted them."""
     monkeypatch.setattr(pieces, "PIECE_ROWS", 3)
-    monkeypatch.setattr(version_vectors, "BLOCK_BITS", 2)
+    monkeypatch.setattr(memory_dots, "BLOCK_BITS", 2)
     network, folders = Network(), (tmp_path / str(number) for number in count())
 
     def open_node(node, folder):

@@ -252,7 +252,7 @@ def test_distributed_rows_follow_what_was_altered_meanwhile(
     target, origin = away_and_back(make_database, alterations)
     store = target.tables["spread"]
     assert list(store.rows_at().values()) == [row] and not store.dropped
-    assert store.distributed is not None and store.distributed._by_key == {1: (origin, 1)}
+    assert store.distributed is not None and store.distributed.storage.by_key == {1: (origin, 1)}
     assert target.origin == origin
     store.check()
 
@@ -264,7 +264,7 @@ def test_values_of_an_enum_type_follow_it_to_its_new_labels(make_database: Make,
     types = store.definition.column_types
     ((key, several, *_),) = store.rows_at().values()
     assert repr((key, several)) == repr((types[0].parse("ok"), types[1].parse("{sad,ok}")))
-    assert store.distributed is not None and list(store.distributed._by_key) == [key]
+    assert store.distributed is not None and list(store.distributed.storage.by_key) == [key]
     store.check()
 
 
@@ -312,7 +312,7 @@ def test_rows_whose_columns_may_have_been_renamed_are_given_up(make_database: Ma
     writing(txn).end_statement()
     txn.commit()
     assert store.distributed is not None
-    ((made, counter),) = store.distributed._by_key.values()
+    ((made, counter),) = store.distributed.storage.by_key.values()
     assert made != origin and made & 0xFFFF == 2 and counter == 1
     assert target.exchange.vectors(["spread"]) == {"spread": {made: 1}}
 

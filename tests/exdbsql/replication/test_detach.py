@@ -126,7 +126,7 @@ def test_who_changes_a_table_while_its_rows_are_put_by_uses_no_dot_twice() -> No
     assert sorted(store.rows_at().values()) == [("before", 1), ("meanwhile", 2), ("twice", 2)]
     assert engine.origin != former
     assert store.distributed.vector == {former: 2, engine.origin: 2}
-    assert store.distributed._by_key["before"] == (former, 1)
+    assert store.distributed.storage.by_key["before"] == (former, 1)
 
 
 def test_local_changes_are_listed_then_saved_and_given_up(tmp_path: Path) -> None:

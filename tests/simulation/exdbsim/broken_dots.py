@@ -11,6 +11,7 @@ from unittest.mock import patch
 from exdbsql.cluster.exchange.replies import Replies
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl import definitions
+from exdbsql.engine.mvcc.memory_dots import MemoryDots
 from exdbsql.engine.mvcc.version_vectors import Dots, KeyDots, merged
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.replication.prepared_exchange import Incoming
@@ -99,14 +100,14 @@ def last_change_is_overlooked() -> AbstractContextManager[object]:
 
 def compacted_too_far() -> AbstractContextManager[object]:
     """When a log of dots is compacted its oldest standing one goes as well."""
-    compact = Dots._compact
+    compact = MemoryDots._compact
 
-    def hasty(self: Dots, origin: int, number: int) -> None:
+    def hasty(self: MemoryDots, origin: int, number: int) -> None:
         compact(self, origin, number)
         block = self._logs[origin][number]
         del block[min(block)]
 
-    return patch.object(Dots, "_compact", hasty)
+    return patch.object(MemoryDots, "_compact", hasty)
 
 
 def deleted_without_a_trace() -> AbstractContextManager[object]:

@@ -240,7 +240,7 @@ def _touched(changes: Changes, dots: Sequence[StoreDots]) -> dict[TableStore, di
 
 def _dots_of(store: TableStore) -> tuple[Mapping[Key, Dot], Mapping[int, int]]:
     assert store.distributed is not None
-    return store.distributed._by_key, store.distributed.vector
+    return store.distributed.storage.by_key, store.distributed.vector
 
 
 def _base(row: Row | None) -> Row | None:

@@ -97,7 +97,7 @@ class ReplayLedger(DotLedger):
             self._of_row[place].remove(dot)
         super()._changed(node, engine, store, key, former, made_here=made_here)
         if made is not None and made_here:
-            made[place] = store.distributed._by_key[key]  # type: ignore[union-attr]
+            made[place] = store.distributed.storage.by_key[key]  # type: ignore[union-attr]
 
     def _check(self, node: int, store: TableStore, keys: Any) -> None:
         if node not in self._starting:
@@ -330,6 +330,6 @@ class DurableExchanges(ExchangeWorld):
         for life in {life for table in tables.values() for life in table.distributed.vector}:
             table = max(tables.values(), key=lambda one: one.distributed.vector.get(life, 0))
             for key, row in table.rows_at().items():
-                if table.distributed._by_key[key][0] == life:
+                if table.distributed.storage.by_key[key][0] == life:
                     expected[key] = row
         return expected

@@ -35,7 +35,7 @@ from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
-from exdbsql.engine.mvcc import version_vectors
+from exdbsql.engine.mvcc import memory_dots
 from exdbsql.schema.errors import (
     ClusterError,
     ClusterStoppedError,
@@ -300,7 +300,7 @@ class ExchangeWorld(World):
             patch("exdbsql.engine.replication.pieces.PIECE_ROWS", 2),
             patch("exdbsql.engine.replication.prepared_exchange.exceeds_one_step", self.large_above.__lt__),
             patch.object(ExchangeMachine, "schema", ExchangeMachine.schema + self.more_schema),
-            patch.multiple(version_vectors, BLOCK_BITS=2, COMPACT_AT={2}),
+            patch.multiple(memory_dots, BLOCK_BITS=2, COMPACT_AT={2}),
             patch("exdbsql.cluster.exchange.coordinator.SWEEP_EVERY", 6),
         ):
             super().run()
