@@ -38,7 +38,7 @@ def locks_of_change(
     dictionary: Dictionary, table: Table, assigned: Collection[str] | None, *, deletes: bool
 ) -> set[tuple[int, int]]:
     """The locks of a change and of its foreign key checks and actions. `assigned` is None for an insert."""
-    locks = {(one.id, modes.ROW_EXCLUSIVE_LOCK) for one in subtree_of(dictionary, table)}
+    locks = {(table.id, modes.ROW_EXCLUSIVE_LOCK)}
     if assigned and table.partition_key is not None:  # A row that moves is deleted and inserted.
         assigned, deletes = None, True
     for key in keys_from_rows(dictionary, table):

@@ -21,13 +21,17 @@ from exdbsql.schema.model.table import IndexColumn, Table
 
 @lazy_dataclass(frozen=True, eq=False)
 class Leaf:
-    """A partition that stores rows. `to_root` and `from_root` reorder a row's columns, and are None if none must move."""
+    """A partition that stores rows. `to_root` and `from_root` reorder a row's columns, and are None if none must move.
+
+    `path` has the IDs of the tables below the root that a statement locks with it, including its own.
+    """
 
     number: int
     table: Table
     store: TableStore
     to_root: Callable[[Row], Row] | None
     from_root: Callable[[Row], Row] | None
+    path: tuple[int, ...]
 
 
 @lazy_dataclass(frozen=True, eq=False)
@@ -65,25 +69,27 @@ class PartitionTree:
         self.name, self.table = name, catalog.dictionary.tables[name]
         self.leaves: list[Leaf] = []
         self.parts: list[IndexColumn] = []
-        self.root = root = self._branch(catalog, self.table)
+        self.root = root = self._branch(catalog, self.table, ())
         self.is_flat = all(isinstance(child, Leaf) for child in root.children.values())
         is_direct = self.is_flat and len(root.parts) == len(self.parts)
         self.leaf_of: Callable[..., Any] = root.child_of if is_direct else root.leaf_of
         self._place: tuple[object, bool] = None, False
 
-    def _branch(self, catalog: Catalog, table: Table) -> Branch:
+    def _branch(self, catalog: Catalog, table: Table, path: tuple[int, ...]) -> Branch:
         dictionary, parts = catalog.dictionary, key_as_index(table).columns
         bounds, children = bounds_of(dictionary, table.name), dict[str, Branch | Leaf]()
         self.parts += [part for part in dict.fromkeys(parts) if part not in self.parts]
         for child in map(dictionary.table, bounds.names):
-            children[child.name] = self._branch(catalog, child) if child.partition_key else self._leaf(catalog, child)
+            children[child.name] = (self._branch if child.partition_key else self._leaf)(
+                catalog, child, (*path, child.id)
+            )
         key_of = key_reader(dictionary, table, self.table) if _reordering(self.table, table) else bounds.key_of
         return Branch(bounds, tuple(map(self.parts.index, parts)), children, key_of, bounds.router(children))
 
-    def _leaf(self, catalog: Catalog, table: Table) -> Leaf:
+    def _leaf(self, catalog: Catalog, table: Table, path: tuple[int, ...]) -> Leaf:
         to_root = _reordering(table, self.table)
         from_root = to_root and _reordering(self.table, table)
-        self.leaves.append(Leaf(len(self.leaves), table, catalog.table(table.name), to_root, from_root))
+        self.leaves.append(Leaf(len(self.leaves), table, catalog.table(table.name), to_root, from_root, path))
         return self.leaves[-1]
 
     def find(self, row: Row) -> Leaf | None:

@@ -18,6 +18,7 @@ from exdbsql.engine.query.binder.queries.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.change_steps import assigned_columns
 from exdbsql.engine.query.codegen.disk_reads import scanned_stores
 from exdbsql.engine.query.codegen.function import compile_on_demand, compile_statement, compile_stream
+from exdbsql.engine.query.codegen.partition_locks import LocksOf, partition_locks
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_binding, compile_read
 from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.functions.user_functions import UserFunctions
@@ -159,6 +160,8 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         table_locks=Lazy(
             partial(_table_locks, bound, [*context.tables.values()], locked_tables(context), database.dictionary)
         ),
+        partition_locks=_partition_locks(bound, context, database),
+        routes_rows=any(one.row.table.partition_key and not isinstance(one, Delete) for one in bound.changes),
         batch=fast_path(compile_batch, bound, len(context.slots), database),
         is_restartable=Lazy(partial(is_restartable, bound)),
         sequence_demand=Lazy(partial(sequence_demand, bound, database.dictionary)),
@@ -350,7 +353,7 @@ def _read_fast_path(bound: BoundStatement, *arguments: Any) -> ReadFastPath | No
 
 
 def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], dictionary: Dictionary) -> TableLocks:
-    locks = {(table.id, ROW_SHARE_LOCK) for table in with_partitions(dictionary, locked)}
+    locks = {(table.id, ROW_SHARE_LOCK) for table in locked}
     for change in _table_changes(bound):
         table = change.row.table
         for assigned, deletes in _effects(change):
@@ -359,8 +362,16 @@ def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], 
     if dictionary.sequences:  # A statement waits for these before its snapshot. `Sequences.next` locks the others.
         locks |= {(sequence.id, ROW_EXCLUSIVE_LOCK) for sequence in sequence_demand(bound, dictionary)}
     stronger = {table for table, _ in locks}
-    locks |= {(table.id, ACCESS_SHARE_LOCK) for table in with_partitions(dictionary, read) if table.id not in stronger}
+    locks |= {(table.id, ACCESS_SHARE_LOCK) for table in read if table.id not in stronger}
     return frozenset(lock for lock in locks if lock[0] > 0)  # temporary tables have negative ids
+
+
+def _partition_locks(bound: BoundStatement, context: StatementContext, database: Catalog) -> Sequence[LocksOf]:
+    if not any(table.partition_key for table in context.tables.values()):
+        return ()
+    modes = {table.name: ROW_SHARE_LOCK for table in locked_tables(context)}
+    modes |= {one.row.table.name: ROW_EXCLUSIVE_LOCK for one in bound.changes if not isinstance(one, Insert)}
+    return partition_locks(evaluated_parts(bound), database, modes)
 
 
 def _changed(bound: BoundStatement) -> list[tuple[str, bool]]:

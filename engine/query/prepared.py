@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.partitions.tree import PartitionTree
 from exdbsql.engine.query.batches import Batch
+from exdbsql.engine.query.codegen.partition_locks import LocksOf
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Origin
@@ -92,7 +93,9 @@ class PreparedStatement:
         bounding_stores: for a query, tables whose cross product is about as large as its result at most.
         unbounded_columns: for a query, the positions at which it may build values of any size.
         wide_columns: the positions at which it may read such values.
-        table_locks: the weak locks that it takes.
+        table_locks: the weak locks that it takes, without those on partitions.
+        partition_locks: the locks of each scan of a partitioned table.
+        routes_rows: whether it may route rows to partitions.
         batch: the change for many rows of parameters, if it has such a form.
         is_short: whether it finishes quickly and never blocks.
         sequence_demand: for a short change, the number of values that it takes, by sequence.
@@ -132,6 +135,8 @@ class PreparedStatement:
     unbounded_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
     wide_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
+    partition_locks: Sequence[LocksOf] = field(repr=False, default=())
+    routes_rows: bool = False
     batch: Lazy[Batch] = field(repr=False, default_factory=Lazy)
     is_restartable: Lazy[bool] = field(repr=False, default_factory=Lazy)
     sequence_demand: Lazy[dict[SequenceDefinition, int]] = field(repr=False, default_factory=Lazy)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from exdbsql.engine.query.lazy import Lazy
@@ -65,6 +66,10 @@ class Template:
         return Template(_with_parameters(self.statement, numbers, layout.arranged), readers, pinned)
 
 
+def _arranged_locks(locks: Callable[[Any], Any], arrange: Callable[[Any], Any], values: Any) -> Any:
+    return locks(values and arrange(values))
+
+
 def _with_parameters(
     sample: PreparedStatement, numbers: list[int], arrange: Callable[[Any], tuple[Any, ...]]
 ) -> PreparedStatement:
@@ -90,6 +95,7 @@ def _with_parameters(
         stream=Lazy(lambda: arranging(sample.stream.get())),
         on_demand=Lazy(lambda: arranging(sample.on_demand.get())),
         spooling=Lazy(lambda: arranging(sample.spooling.get())),
+        partition_locks=[partial(_arranged_locks, one, arrange) for one in sample.partition_locks],
         read=Lazy(),
         batch=Lazy(),
     )

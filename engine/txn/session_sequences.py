@@ -101,6 +101,7 @@ class SessionValues:
         last: the id of the sequence used last.
         last_copy: the result of `copy`. Whatever changes the state sets it to None.
         locker: the session's row locks, if any.
+        lock_leaf: locks a partition to which the running statement routes a row, if it takes locks.
         host: runs the session's routines. It is None without a session.
         former: by sequence, earlier values that a re-executed statement has yet to reuse.
         generator: that of ``random()``, once it is needed.
@@ -123,6 +124,7 @@ class SessionValues:
         "is_seeded",
         "last",
         "last_copy",
+        "lock_leaf",
         "locker",
         "path",
         "session_user",
@@ -142,6 +144,7 @@ class SessionValues:
         self.is_copy = self.is_replica = self.is_seeded = False
         self.last: int | None = None
         self.locker: RowLocker | None = None
+        self.lock_leaf: Callable[[Any], None] | None = None
         self.host: RoutineHost | None = None
         self.settings: SessionSettings | None = None
         self.work_memory: int | None = None

@@ -10,6 +10,7 @@ A step before it may find that DDL has been committed. It raises `DefinitionsCha
 import operator
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from decimal import getcontext
 from functools import partial
 from time import perf_counter
 from typing import Any, Final
@@ -22,6 +23,7 @@ from exdbsql.common.result import Answer, Parameters
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.decimal_context import NumericContext
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, InterfaceError
@@ -35,7 +37,7 @@ from exdbsql.session.transactions.attempts import retry
 from exdbsql.session.transactions.commits import Committer
 from exdbsql.session.transactions.consistency import Consistency
 from exdbsql.session.transactions.read_committed import Call, follow, kept_rows, log_read, run_logged
-from exdbsql.session.transactions.statement_restart import run_restartable
+from exdbsql.session.transactions.statement_restart import run_restartable, run_routing
 from exdbsql.session.transactions.transaction_block import TransactionBlock
 from exdbsql.session.utilities import Utilities, match_savepoint
 
@@ -69,6 +71,7 @@ class Pipeline:
         self._block, self._locks, self._guard, self._running, self._timer = block, locks, guard, guard.running, timer
         self._consistency, self._plans, self._committer, self._utilities = consistency, plans, committer, utilities
         self._database, self._engine, self._controls = locks.database, locks.database.engine, utilities.controls
+        self._locked_under = self._engine.dictionary
         self._functions = self._database.statements.user_functions
         self._in_cluster = self._database.replication is not None
 
@@ -93,7 +96,7 @@ class Pipeline:
                 running.thread = BUSY
                 timer.started = running.started if planned.usage.credit <= timer.untimed_above else None
                 if self._block.modes.checks_statements:
-                    self._before_snapshot(planned)
+                    self._before_snapshot(planned, (parameters,))
                 answer = (planned.read and self._read_briefly(planned, parameters)) or self._run(planned, parameters)
                 timer.record(planned, sql, answer)
                 return answer
@@ -143,8 +146,11 @@ class Pipeline:
 
     # The steps before the snapshot
 
-    def _before_snapshot(self, planned: PlannedStatement) -> None:
-        """Refuse the statement or take its table locks. Under READ COMMITTED, also take its snapshot."""
+    def _before_snapshot(self, planned: PlannedStatement, runs: Sequence[Any] | None) -> None:
+        """Refuse the statement or take its table locks. Under READ COMMITTED, also take its snapshot.
+
+        `runs` has the parameters of each execution, if they are known.
+        """
         block, locks = self._block, self._locks
         modes, transaction = block.modes, block.transaction
         if block.failed or modes.read_only:
@@ -155,10 +161,13 @@ class Pipeline:
         else:
             modes.checks_statements = modes.waits or modes.replays
         if modes.waits:
+            wanted, self._locked_under = planned.table_locks, self._engine.dictionary
+            if planned.statement.partition_locks:
+                wanted = self.locks_of(planned, *runs) if runs else planned.locks_for(None)
             if transaction is not None and transaction.catalog is not None:
-                self.lock_weakly(planned.table_locks)
+                self.lock_weakly(wanted)
             else:
-                locks.lock_weakly(planned.table_locks)
+                locks.lock_weakly(wanted)
         if self._in_cluster:
             if self._consistency.catches_up:
                 self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
@@ -171,6 +180,21 @@ class Pipeline:
             follow(block)
         if planned.dictionary is not self._plans.catalog.dictionary:
             raise DefinitionsChanged
+
+    def locks_of(self, planned: PlannedStatement, *runs: Parameters) -> TableLocks:
+        """The table locks for executions with these parameters. Invalid ones lock no partition."""
+        wanted, call = (
+            planned.table_locks,
+            operator.call if type(getcontext()) is NumericContext else self._guard.in_own_context,
+        )
+        for parameters in runs if planned.statement.partition_locks and self._locks.waits else ():
+            with suppress(Error):
+                try:
+                    typed, values = planned, planned.bind(parameters, call)
+                except NeedsTypedPlan:
+                    values = (typed := call(planned.typed_for, parameters)).bind(parameters, call)
+                wanted |= call(typed.locks_for, values)
+        return wanted
 
     def check_may_run(self, planned: PlannedStatement) -> None:
         """Refuse a statement that the transaction or the cluster does not allow now; 25P02, 25006, NoQuorumError."""
@@ -300,6 +324,8 @@ class Pipeline:
         if locks.ordered is not None:
             rows = None if call is planned.run or not planned.writes else len(values)
             in_context = partial(locks.ordered.run, planned, rows, in_context)
+        if planned.statement.routes_rows and locks.waits:
+            call = partial(run_routing, block, self._locked_under, call)
         try:
             if block.autocommitting:
                 return self._execute_alone(planned, call, values, in_context)
@@ -343,14 +369,14 @@ class Pipeline:
     ) -> Any:
         if commits != self._block.procedure_commits:
             raise conflict
-        self._before_snapshot(planned)
+        self._before_snapshot(planned, None)
         in_context = partial(in_context, self._guard.date_style.run)  # The failed attempt may have changed the style.
         return self._execute_alone(planned, call, values, in_context, conflicts)
 
     def _check_tables(self, planned: PlannedStatement, transaction: Transaction) -> None:
-        """Under READ COMMITTED, start over if DDL on a node-local table has come just after the snapshot."""
-        is_late = transaction.snapshot < self._engine.altered_at and transaction.isolation == READ_COMMITTED
-        if is_late and not (transaction.catalog or transaction.emptied):
+        """Under READ COMMITTED, start over if DDL on a table that is not locked has come just after the snapshot."""
+        is_late = transaction.snapshot < self._engine.altered_at or transaction.takes_locks
+        if is_late and transaction.isolation == READ_COMMITTED and not (transaction.catalog or transaction.emptied):
             self._locks.settle()
             self._await_replaced_tables(planned, transaction)
         transaction.check_tables(planned.tables)
@@ -442,7 +468,7 @@ class Pipeline:
             return self.run_nested(self.enter_statement(replicated=planned.uses_replicated), planned, rows, call)
         if self._block.modes.replays and not self._block.autocommitting:
             rows = kept_rows(rows)
-        self._before_snapshot(planned)
+        self._before_snapshot(planned, None if isinstance(rows, range) else rows)
         return self._execute(planned, call, rows, operator.call)
 
     def run_nested(
@@ -450,12 +476,15 @@ class Pipeline:
     ) -> Any:
         """Run a plan within a utility statement, or `call` in its place."""
         self.check_may_run(planned)
-        self.lock_weakly(planned.table_locks)
+        before = self._engine.dictionary
+        self.lock_weakly(planned.locks_for(None if call and planned.writes else values))
         transaction.note_reads(planned.read_tables)
         transaction.check_tables(planned.tables)
         if planned.writes and transaction.log is not None:
             transaction.log.append(None)
         call = call or planned.statement.call
+        if planned.statement.routes_rows and self._locks.waits:
+            call = partial(run_routing, self._block, before, call)
         if self._running.thread and not self._guard.is_reentered:
             return call(transaction, values)
         return self._guard.run_cancellable(call, transaction, values)

@@ -374,7 +374,7 @@ class Session:
     def plan(self, sql: str, parameters: Parameters = None) -> PlannedStatement:
         """Plan a query or a data-modifying statement, and take its table locks. Another statement raises 42601."""
         while isinstance(found := self.plans.prepare(sql, parameters), PlannedStatement):
-            self.pipeline.lock_weakly(found.table_locks)
+            self.pipeline.lock_weakly(self.pipeline.locks_of(found, parameters))
             if found.dictionary is self.dictionary:
                 return found
         raise ProgrammingError("expected a query or a data-modifying statement", sqlstate=states.SYNTAX_ERROR)

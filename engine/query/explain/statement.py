@@ -50,6 +50,8 @@ def explaining(
         prepare_typed=lambda _, text, types: prepare_typed(text, types),
         call=run,
         table_locks=explained.table_locks,
+        partition_locks=() if options.generic_plan else explained.partition_locks,
+        routes_rows=explained.routes_rows,
     )
     if options.generic_plan:
         return replace(statement, parameters=Placeholders(), converters=(), generic_converters=(), slots=())

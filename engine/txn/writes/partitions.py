@@ -82,17 +82,25 @@ class PartitionWriter:
     def __init__(self, statement: "Statement", routing: Routing) -> None:
         self._statement, self._txn, self._routing = statement, statement.txn, routing
         self._checks: dict[int, Callable[..., Row]] = {}
+        self._locked: set[Leaf] = set()
         self._inserted: dict[int, list[Row]] = {}
         self._changed: dict[tuple[int, Event], tuple[Changed, Changed]] = {}
 
     # Routing and BEFORE triggers
+
+    def _route(self, row: Row) -> Leaf:
+        if (leaf := self._routing.tree.route(row)) not in self._locked:
+            self._locked.add(leaf)
+            if (lock := self._txn.given_values.lock_leaf) is not None:
+                lock(leaf)
+        return leaf
 
     def before_insert(self, row: Row) -> Row | None:
         """Choose the leaf of a new row."""
         routing = self._routing
         if routing.admits is not None and not routing.admits(row):
             partition_violation(routing.table)
-        self.leaf = routing.tree.route(row)
+        self.leaf = self._route(row)
         if not routing.is_observed:
             return row
         new = self._before_row("INSERT", None, None, row)
@@ -227,14 +235,14 @@ class PartitionWriter:
 
     def lock_proposed(self, arbiters: Arbiters, rows: Sequence[Row], mode: int) -> Iterator[Row]:
         """Yield each row once its locks are held. Consecutive rows of one leaf share a request."""
-        for leaf, group in groupby(yielding(rows), self._routing.tree.route):
+        for leaf, group in groupby(yielding(rows), self._route):
             proposed = [_in_leaf(leaf, row) for row in group]
             for row in lock_proposed(self._txn, leaf.store, arbiters[leaf.number], proposed, mode):
                 yield in_root(leaf, row)
 
     def find_conflict(self, arbiters: Arbiters, row: Row) -> tuple[LeafKey, Row | None]:
         """Set `leaf` to that of a proposed row, and return the conflicting row with its key."""
-        self.leaf = leaf = self._routing.tree.route(row)
+        self.leaf = leaf = self._route(row)
         key, old = find_conflict(self._txn, leaf.store, arbiters[leaf.number], _in_leaf(leaf, row))
         return (leaf.number, key), old and in_root(leaf, old)
 

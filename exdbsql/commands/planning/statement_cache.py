@@ -44,6 +44,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statements import NO_USAGE
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
@@ -162,6 +163,10 @@ class PlannedStatement:
         self.may_change_node_local = (self.writes or self.changes_rows) and not (
             self.writes_replicated or self.writes_temporary
         )
+
+    def locks_for(self, values: tuple[Any, ...] | None) -> TableLocks:
+        """`table_locks`, and the locks on the partitions that it scans with these values, or with any."""
+        return self.table_locks.union(*[locks(values) for locks in self.statement.partition_locks])
 
     def spool(self, transaction: Transaction, values: tuple[Any, ...]) -> Any:
         """Like `run`, but a large result from tables on disk is a `RowFile`."""

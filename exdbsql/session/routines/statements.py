@@ -2,11 +2,12 @@
 
 from collections.abc import Sequence
 from copy import copy
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.commands.cursor_keys import KeyedQuery, keyed_query
 from exdbsql.commands.planning.procedures import plan_do
-from exdbsql.commands.planning.statement_cache import PlannedStatement, StatementCache
+from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement, StatementCache
 from exdbsql.common.result import Shape
 from exdbsql.engine.mvcc.catalog import definitions_in_force
 from exdbsql.engine.mvcc.versions import Row
@@ -16,6 +17,7 @@ from exdbsql.engine.query.prepared import record_shape
 from exdbsql.engine.txn.routine_host import Columns, Variable, Variables
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
+from exdbsql.schema.base.lock_modes import TableLocks
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.routines import Routine
@@ -23,6 +25,7 @@ from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.session.routines.call_stack import CallStack
 from exdbsql.session.routines.context import RoutineSession
 from exdbsql.session.streams import is_small
+from exdbsql.session.transactions.statement_restart import run_routing
 
 _SHORT_RESULTS: Final = 8
 
@@ -127,10 +130,15 @@ class NestedPlan:
         tables = self._stack.top.tables
         return (*[tables[name][1] for name in self._tables], *values)
 
+    def locks_for(self, values: tuple[Any, ...]) -> TableLocks:
+        """The table locks of a run."""
+        planned = self.plan()
+        return planned.locks_for(planned.literals + self.with_tables(values) if len(values) == len(self.uses) else None)
+
     def run(self, txn: Transaction, values: tuple[Any, ...], spools: bool = False) -> list[Row] | int:
         """Return the rows, or else the number of changed rows. With `spools`, the rows may be any sequence."""
-        stack, locks = self._stack, self._locks
-        planned, activation = self._before_run(txn), stack.top
+        stack, locks, given, before = self._stack, self._locks, values, self._engine.dictionary
+        planned, activation = self._before_run(txn, values), stack.top
         if len(values) != len(self.uses):
             raise NotSupportedError("a change of definitions has changed the variables of a running statement")
         if self._tables:
@@ -146,11 +154,17 @@ class NestedPlan:
             locks.repeated = planned
         try:
             call = planned.statement.spool if spools else planned.statement.call
+            if planned.statement.routes_rows and locks.waits:
+                call = partial(run_routing, self._session.block, before, call)
             outcome: list[Row] | int = call(txn, planned.literals + values)
             return outcome
+        except DefinitionsChanged:
+            if not planned.statement.routes_rows:
+                raise
         finally:
             activation.running = locks.repeated = None
             activation.subtransactions -= self._is_dynamic
+        return self.run(txn, given, spools)
 
     def open(self, txn: Transaction, values: tuple[Any, ...], *, fetches_now: bool) -> OpenQuery | None:
         """Open a query on demand. Return None if the statement must `run` instead, or is faster that way."""
@@ -159,12 +173,12 @@ class NestedPlan:
         runs_whole = self._read_only if planned.statement.is_timed.get() else is_short
         if runs_whole or planned.on_demand(txn, fetches_now=fetches_now) is None:
             return None
-        planned = self._before_run(txn)
+        planned = self._before_run(txn, values)
         if len(values) != len(self.uses) or (run := planned.statement.on_demand.get()) is None:
             return None
         return OpenQuery(txn, run, planned.literals + self.with_tables(values), planned.tables, planned.statement)
 
-    def _before_run(self, txn: Transaction) -> PlannedStatement:
+    def _before_run(self, txn: Transaction, values: tuple[Any, ...]) -> PlannedStatement:
         """Take the table locks and the snapshot, and return the plan that is valid for them."""
         planned, plans, locks = self.planned, self._plans, self._locks
         self._stack.unused = None
@@ -180,8 +194,10 @@ class NestedPlan:
                     plans.authorization.authorize(planned)
             if planned.changes_rows and txn.former is None and (txn.is_read_only or not txn.by_table):
                 self._session.check_may_run(planned)
-            if locks.waits and (planned.table_locks not in locks.weak or locks.contested):
-                self._session.pipeline.lock_weakly(planned.table_locks)
+            if locks.waits:
+                wanted = self.locks_for(values) if planned.statement.partition_locks else planned.table_locks
+                if wanted not in locks.weak or locks.contested:
+                    self._session.pipeline.lock_weakly(wanted)
             if follows:
                 if self._consistency.catches_up and not (self._only_inserts and locks.waits):
                     self._consistency.before_snapshot(uses_replicated=planned.uses_replicated)
@@ -194,6 +210,11 @@ class NestedPlan:
         if txn.catalog is not None:
             txn.note_reads(planned.read_tables)
         if txn.snapshot < self._engine.rebuilt_at:
+            if follows and locks.waits and not (txn.catalog or txn.emptied):  # DDL on a partition that is not locked
+                with self._engine.commit_lock:
+                    is_outdated = txn.snapshot != self._engine.head[0]
+                if is_outdated:
+                    return self._before_run(txn, values)
             txn.check_tables(planned.tables)
         return planned
 

@@ -148,7 +148,7 @@ class NestedUtility:
             statement = cast(Control | DdlText, session.plans.prepare(self.sql))
         else:
             created = session.plans.resolved(cast(Control, self._control))
-            session.pipeline.lock_weakly(self._query.plan().table_locks)
+            session.pipeline.lock_weakly(self._query.locks_for(values))
             parameters = self._query.with_tables(values)
             statement = replace(cast(CreateTableAs, created), planned=self._query.plan(), parameters=parameters)
         _refuse_outside_block(statement, self.tag)

@@ -1,6 +1,6 @@
-"""Runs a READ COMMITTED statement again if another node's DDL has altered its node-local tables while it ran.
+"""Runs a statement again if DDL has altered its node-local tables while it ran, or a partition that it had yet to lock.
 
-Table locks prevent this for replicated tables. :mod:`exdbsql.engine.ddl.remote_ddl` handles DDL between statements.
+Table locks prevent this for other tables. :mod:`exdbsql.engine.ddl.remote_ddl` handles DDL between statements.
 This module only undoes the statement. The pipeline plans it again, as after any `DefinitionsChanged`.
 """
 
@@ -8,9 +8,13 @@ from collections.abc import Callable
 from typing import Any
 
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
+from exdbsql.engine.partitions.tree import Leaf
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
+from exdbsql.schema.base.lock_modes import ROW_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import ConflictError, IntegrityError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.session.locking.locks import NO_LOCKS
 from exdbsql.session.transactions.read_committed import is_current
 from exdbsql.session.transactions.transaction_block import NamedSavepoint, TransactionBlock
 
@@ -52,3 +56,48 @@ def _is_overtaken(block: TransactionBlock, planned: PlannedStatement, transactio
     if not has_remote_ddl or block.transaction is not transaction or block.locks.has_lost_locks:
         return False
     return planned.statement.calls_routines or not is_current(block, planned)
+
+
+def run_routing(
+    block: TransactionBlock,
+    before: Dictionary,
+    call: Callable[[Transaction, Any], Any],
+    transaction: Transaction,
+    values: Any,
+) -> Any:
+    """Run a change that locks each partition at its first routed row. `before` was committed when its plan was checked.
+
+    If DDL has changed that partition since, this undoes the statement and raises DefinitionsChanged. The locks stay.
+    """
+    given, locks, journal = transaction.given_values, block.locks, transaction.journal
+
+    def lock_leaf(leaf: Leaf) -> None:
+        first_own = (
+            transaction.catalog.base if transaction.catalog else transaction._database.dictionary
+        ).next_table_id
+        locks.lock_weakly(frozenset([(table, ROW_EXCLUSIVE_LOCK) for table in leaf.path if 0 < table < first_own]))
+        now = transaction._database.dictionary
+        if now is not before and (leaf.store.dropped or _rules(before, leaf) != _rules(now, leaf)):
+            locks.settle()  # A rollback would drop the queued locks of earlier statements.
+            raise DefinitionsChanged
+
+    outer, notifications = given.lock_leaf, len(locks.notifications.pending)
+    position = None if block.autocommitting and not locks.in_routine else block.position(transaction, NO_LOCKS)
+    try:
+        given.lock_leaf = lock_leaf
+        return call(transaction, values)
+    except DefinitionsChanged:
+        locks.notifications.rollback_to(notifications)
+        if position is not None:
+            block.go_back(transaction, NamedSavepoint("", *position[:-1], locks.mark()))
+        raise
+    finally:
+        given.lock_leaf = outer
+        if journal is None and not block.cursors:
+            transaction.journal = None  # Nothing has a position in it.
+
+
+def _rules(dictionary: Dictionary, leaf: Leaf) -> object:
+    """The definitions that a writer of a partition must obey."""
+    name = leaf.table.name
+    return dictionary.tables.get(name), dictionary.indexes_of(name), dictionary.triggers.get(name)

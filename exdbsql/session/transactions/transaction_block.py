@@ -377,7 +377,7 @@ class TransactionBlock:
         return NamedSavepoint(name, *self.position(transaction))
 
     def position(
-        self, transaction: Transaction | None
+        self, transaction: Transaction | None, locks: Mark | None = None
     ) -> tuple[Savepoint, int, Values, frozenset[OpenCursor], bool, Mark]:
         """The fields of a `NamedSavepoint` after its name, for a caller that rarely goes back."""
         return (
@@ -386,7 +386,7 @@ class TransactionBlock:
             self._settings.values,
             frozenset(self.cursors.values()) if self.cursors else _NO_CURSORS,
             self.modes.read_only,
-            self.locks.mark(),
+            locks or self.locks.mark(),
         )
 
     def held_sizes(self) -> Iterator[int]:
