@@ -52,8 +52,8 @@ def write(node: Any) -> str:
     if type(node) is str and len(node) > SMALL:
         check_size(sum(len(_quoted(node[at : at + SMALL])) for at in range(0, len(node), SMALL) if give_way()))
     try:
-        return _ENCODER.encode(node)
-    except (TypeError, ValueError):  # a Decimal, or an int of very many digits
+        return SCALAR_WRITERS.get(type(node), _ENCODER.encode)(node)
+    except (TypeError, ValueError):  # a nested Decimal, or an int of very many digits
         return checked_join("", _pieces(node))
 
 

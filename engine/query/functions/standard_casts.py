@@ -71,7 +71,7 @@ def _moments() -> Iterator[Cast]:
     yield Cast(TIMESTAMP, DATE, _ASSIGNMENT, "{0}.date()")
     yield Cast(TIMESTAMP, TIME, _ASSIGNMENT, "time_part({0})")
     yield Cast(TIMESTAMP, TIMESTAMPTZ, _IMPLICIT, "with_zone({0})")
-    yield Cast(TIMESTAMPTZ, DATE, _ASSIGNMENT, "without_zone({0}).date()")
+    yield Cast(TIMESTAMPTZ, DATE, _ASSIGNMENT, "local_date({0})")
     yield Cast(TIMESTAMPTZ, TIME, _ASSIGNMENT, "time_part({0})")
     yield Cast(TIMESTAMPTZ, TIMESTAMP, _ASSIGNMENT, "without_zone({0})")
     yield Cast.by(TIME, INTERVAL, _IMPLICIT, "time_to_interval", time_to_interval)

@@ -192,8 +192,14 @@ def date_bin(stride: Interval, value: datetime.datetime, origin: datetime.dateti
     size = stride.days * MICROSECONDS_PER_DAY + stride.microseconds
     if size <= 0:
         raise DataError("stride must be greater than zero", sqlstate=_OVERFLOW)
-    distance = (value - origin) // datetime.timedelta(microseconds=1)
-    return shifted(origin, distance // size * size)
+    try:
+        return (
+            origin
+            if isinstance(origin, Infinite)
+            else value - (value - origin) % (datetime.timedelta.resolution * size)
+        )
+    except OverflowError:
+        return shifted(origin, (value - origin) // datetime.timedelta.resolution // size * size)
 
 
 def at_zone(zone: str, value: datetime.datetime) -> datetime.datetime:

@@ -52,7 +52,14 @@ def now() -> datetime.datetime:
 
 def date_to_timestamptz(value: datetime.date) -> datetime.datetime:
     """Midnight of a date in the session's zone."""
+    if type(value) is datetime.date and date_style.current.get().zone is None:
+        return _first_day("day", value.toordinal(), UTC)
     return with_zone(midnight(value))
+
+
+def local_date(value: datetime.datetime) -> datetime.date:
+    """The date of a timestamptz in the session's zone."""
+    return (value if date_style.current.get().zone is None else without_zone(value)).date()
 
 
 def time_part(value: datetime.datetime) -> datetime.time | None:
@@ -207,6 +214,6 @@ NAMES: Final[dict[str, object]] = {
     f.__name__: f
     for f in (
         *(now, date_to_timestamptz, with_zone, without_zone, date_plus_days, date_part),
-        *(date_trunc, make_date, time_part, float_date_part),
+        *(date_trunc, make_date, local_date, time_part, float_date_part),
     )
 } | {"date_to_timestamp": midnight}

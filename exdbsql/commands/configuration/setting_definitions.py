@@ -6,7 +6,7 @@ accepted if it is honoured or cannot change a result. Any other value is refused
 
 import difflib
 import re
-from functools import cache
+from functools import cache, lru_cache
 from typing import Final
 
 from exdbsql.commands.configuration.server_settings import server_settings
@@ -59,11 +59,13 @@ OF_TRANSACTION: Final = ("transaction_isolation", "transaction_read_only", "tran
 _SPELLINGS: Final = {name.lower(): name for name in ("DateStyle", "IntervalStyle", "TimeZone")}
 
 
+@lru_cache(64)
 def milliseconds(value: str) -> int:
     """The value of a checked duration setting."""
     return round(amount(value, "ms"))
 
 
+@lru_cache(64)
 def kilobytes(value: str) -> int:
     """The value of a checked size setting."""
     return round(amount(value, "kB"))

@@ -5,6 +5,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
+from functools import lru_cache
 from itertools import chain
 from typing import Final, TypeVar
 
@@ -38,6 +39,7 @@ class Values:
 
 
 _NOTHING_SET: Final = Values({}, {})
+_ROLE: Final = Setting("", None)
 _SHORT_VALUE: Final = 64
 IDENTITY: Final = ("role", "session_authorization")
 
@@ -124,7 +126,7 @@ class Settings:
             return "on" if self.is_superuser(self.current_user) else "off"
         if name == "in_hot_standby":
             return "on" if self.is_standby() else "off"
-        setting = self._find(name)
+        setting = CUSTOM if name in self._custom else _ROLE if name in IDENTITY else find_setting(name)
         if setting is CUSTOM and name not in self._custom:
             raise unknown_setting(name)
         if setting.is_secret and not self.is_superuser(self.current_user):
@@ -148,12 +150,7 @@ class Settings:
 
     def date_style(self) -> DateStyle:
         """The values of DateStyle, IntervalStyle, TimeZone and bytea_output."""
-        style, (_, zone) = parse_date_style(self.get("datestyle")), parse_zone(self.get("timezone"))
-        if self.get("intervalstyle") == "iso_8601":
-            style = replace(style, iso_intervals=True)
-        if self.get("bytea_output") == "escape":
-            style = replace(style, escapes_bytes=True)
-        return style if zone is None else replace(style, zone=zone)
+        return _date_style(*map(self.get, ("datestyle", "timezone", "intervalstyle", "bytea_output")))
 
     def reset_value(self, name: str) -> str:
         """The value that RESET restores."""
@@ -279,6 +276,17 @@ class Settings:
         """Every setting that the role may read, with its value, by name."""
         reads_all, known = self.is_superuser(self.current_user), server_settings() | SETTINGS
         return [(name, self.get(name)) for name in sorted(known) if reads_all or not known[name].is_secret]
+
+
+@lru_cache(64)
+def _date_style(dates: str, zone_name: str, intervals: str, output: str) -> DateStyle:
+    """A routine with a SET clause needs this twice in each call."""
+    style, (_, zone) = parse_date_style(dates), parse_zone(zone_name)
+    if intervals == "iso_8601":
+        style = replace(style, iso_intervals=True)
+    if output == "escape":
+        style = replace(style, escapes_bytes=True)
+    return style if zone is None else replace(style, zone=zone)
 
 
 def usable_settings(stored: Mapping[str, str]) -> dict[str, str]:
