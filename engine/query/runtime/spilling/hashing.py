@@ -6,13 +6,14 @@ partition at a time. A *pair* is a key and a row.
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from itertools import chain, groupby, repeat
+from itertools import chain, filterfalse, groupby, repeat
 from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.query.runtime.relations import full_join
 from exdbsql.engine.query.runtime.spilling.sorting import BY_NUMBER, Sorter, sort
-from exdbsql.engine.query.runtime.spilling.work_area import WorkArea, estimated_bytes
+from exdbsql.engine.query.runtime.spilling.work_area import FEW_ROWS, WorkArea, estimated_bytes
+from exdbsql.schema.base.preemption import yielding
 
 Pair = tuple[Any, Any]
 
@@ -54,27 +55,34 @@ def partitions_of_keys(area: WorkArea, pairs: Iterable[Pair], state_bytes: int) 
     """
     others = Sorter(area, BY_NUMBER)
 
-    def admitted() -> Iterator[list[Pair]]:
-        keys, room = set[Any](), area.size_bytes
-        for chunk, size in area.chunks(pairs):
-            if room >= 0:
-                known = len(keys)
-                keys.update(map(_first, chunk))
-                room -= (len(keys) - known) * (size // len(chunk) + state_bytes + ENTRY_BYTES)
-            elif refused := [(hash(pair[0]), pair) for pair in chunk if pair[0] not in keys]:
+    def admitted() -> Iterator[Pair]:
+        keys, room, rest = set[Any](), area.size_bytes, iter(yielding(pairs))
+        unmeasured, most = list[Pair](), FEW_ROWS
+        for pair in rest:
+            yield pair
+            if pair[0] not in keys:
+                keys.add(pair[0])
+                unmeasured.append(pair)
+                if len(unmeasured) == most:
+                    size = estimated_bytes(unmeasured) + most * (state_bytes + ENTRY_BYTES)
+                    if (room := room - size) < 0:
+                        break
+                    unmeasured, most = [], min(_CHECKED_VALUES, 1 + most * room // size)
+        for chunk, _ in area.chunks(rest):
+            if refused := [(hash(pair[0]), pair) for pair in chunk if pair[0] not in keys]:
                 others.add(refused, estimated_bytes(refused))
-                chunk[:] = [pair for pair in chunk if pair[0] in keys]
-            yield chunk
+            yield from [pair for pair in chunk if pair[0] in keys]
 
-    yield chain.from_iterable(admitted())
+    yield admitted()
     if rest := others.rows():
         yield from _partitions_of(area, rest)
 
 
 def distinct(area: WorkArea, rows: Iterable[Any], key_of: Callable[[Any], Any] = tuple) -> Iterator[Any]:
     """The first row of each key, in the order of the input."""
-    seen, room, rest = set[Any](), area.size_bytes, iter(rows)
-    for chunk, size in area.chunks(rest):
+    seen, room, rest = set[Any](), area.size_bytes, iter(yielding(rows))
+    new = filterfalse(seen.__contains__, rest) if key_of is tuple else (row for row in rest if key_of(row) not in seen)
+    for chunk, size in area.chunks(new):
         for key, row in zip(map(key_of, chunk), chunk, strict=True):
             if key not in seen:
                 seen.add(key)

@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from decimal import Decimal
 from itertools import chain, islice, zip_longest
 from pathlib import Path
-from sys import getsizeof
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.txn.state import EngineState
@@ -15,6 +14,7 @@ from exdbsql.schema.types.value_size import (
     INTEGER_BYTES,
     memory_size,
 )
+from exdbsql.schema.values.enum_value import EnumValue
 
 FEW_ROWS: Final = 8
 """Fewer rows are not measured, and never spill."""
@@ -23,7 +23,7 @@ _CHUNK_ROWS: Final = 128
 _CHUNKS_PER_AREA: Final = 16
 _AREAS_PER_STATEMENT: Final = 8
 _OBJECT_BYTES: Final = 56
-_FIXED_BYTES: Final[dict[type, int]] = {**FIXED_BYTES, int: INTEGER_BYTES}
+_FIXED_BYTES: Final[dict[type, int]] = {**FIXED_BYTES, int: INTEGER_BYTES, EnumValue: 0}
 
 Chunk = tuple[list[Any], int]
 """Some rows and their estimated bytes."""
@@ -78,15 +78,15 @@ def work_area_in(database: EngineState, limit: int | None) -> WorkArea:
 
 def estimated_bytes(values: Sequence[Any]) -> int:
     """The memory of some values or nested tuples. It is measured by column, so most loops run in C."""
+    if not values or (values[0] is None and values.count(None) == len(values)):  # as in a column that was not decoded
+        return 8 * len(values)
     kinds = set(map(type, values))
     kinds.discard(type(None))
-    if not kinds:
-        return 8 * len(values)
     kind = kinds.pop() if len(kinds) == 1 else object
     if kind in _FIXED_BYTES:
         return (8 + _FIXED_BYTES[kind]) * len(values)
     if kind is Decimal:
-        return 8 * len(values) + sum(map(getsizeof, values))
+        return 8 * len(values) + sum(map(Decimal.__sizeof__, [one for one in values if one is not None]))
     if kind is tuple:
         return _OBJECT_BYTES * len(values) + sum(map(estimated_bytes, zip_longest(*filter(None, values))))
     if kind is bytes or (kind is str and all(map(str.isascii, filter(None, values)))):
