@@ -69,6 +69,7 @@ def _count_methods(patch, counter, kind):
         patch.setattr(kind, name, counter.call(getattr(kind, name), size_of))
     patch.setattr(kind, "scan", counted_scan)
     patch.setattr(kind, "seek", counted_seek)
+    patch.setattr(kind, "read_columns", Shortcuts.read_columns)  # It would bypass the counted calls.
 
 
 @contextmanager

@@ -112,7 +112,9 @@ def lookup(store: MemoryRows, index: Index, values: Collection[Any], snapshot: i
     return [key for value in values for key, _ in committed(store, index, value, _NOTHING, snapshot, True)]
 
 
-def seek(store: MemoryRows, view: View, index: Index, value: Any, with_keys: bool) -> Iterable[Any]:
+def seek(
+    store: MemoryRows, view: View, index: Index, value: Any, with_keys: bool, columns: object = None
+) -> Iterable[Any]:
     """See `Storage.seek`."""
     bucket: Any = index._buckets.get(value)
     is_shared = type(bucket) is dict

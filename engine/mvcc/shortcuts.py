@@ -7,7 +7,7 @@ A *short read* returns None to select the general operation, and must do so if t
 A *cache* holds lists that readers share and must not modify. `room` is the number of bytes that it may add, or None.
 """
 
-from collections.abc import Callable, Hashable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import Any, Final, Protocol
 
 from exdbsql.engine.mvcc.batches import LARGEST_BATCH
@@ -54,6 +54,12 @@ class Shortcuts(Protocol):
 
     def count_short(self, index: Index, prefix: Any, start: Bound, stop: Bound, snapshot: int, own: Any) -> int | None:
         """Count the rows of a range."""
+        return None
+
+    def read_columns(
+        self, view: Any, index: Index, near: Bound, far: Bound, reverse: bool, with_keys: bool, columns: frozenset[int]
+    ) -> Iterable[Any] | None:
+        """Return all that `Storage.read_range` would read, at any snapshot. Values outside `columns` may be None."""
         return None
 
     def list_keys(self, index: Index | None, start: Bound, stop: Bound, snapshot: int) -> list[Key] | None:

@@ -174,7 +174,9 @@ class Storage(Shortcuts, Protocol):
     def may_contain(self, index: Index, values: Collection[Any], snapshot: int = NEWEST) -> bool:
         """Return False only if no row has had one of the values from `snapshot` on. It is exact at `NEWEST`."""
 
-    def seek(self, view: View, index: Index, value: Any, with_keys: bool) -> Iterable[Any]:
+    def seek(
+        self, view: View, index: Index, value: Any, with_keys: bool, columns: frozenset[int] | None = None
+    ) -> Iterable[Any]:
         """Return the rows, or (key, row) pairs, that have a value."""
 
     def read_range(

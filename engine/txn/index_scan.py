@@ -34,9 +34,11 @@ def by_keys(get_many: Callable[..., list[Any]], store: TableStore, keys: Iterabl
         yield from get_many(store, batch)
 
 
-def by_values(seek: Callable[..., Iterable[Any]], index: Index, values: Iterable[Any]) -> Iterator[Any]:
+def by_values(
+    seek: Callable[..., Iterable[Any]], index: Index, values: Iterable[Any], columns: frozenset[int] | None = None
+) -> Iterator[Any]:
     """Call `Reads.seek`, or its form for items, for one value at a time."""
-    return chain.from_iterable(seek(index, value) for value in yielding(values))
+    return chain.from_iterable(seek(index, value, columns) for value in yielding(values))
 
 
 def scan(txn: View, index: Index, near: Bound, far: Bound, reverse: bool, with_keys: bool) -> Iterator[Any]:

@@ -163,16 +163,17 @@ class Reads(View):
     def _merged(self, store: TableStore) -> Mapping[Key, Row]:
         return store.rows_at(self.snapshot, self.by_table[store].writes if store in self.by_table else None)
 
-    def seek(self, index: Index, value: Any) -> Iterable[Row]:
+    def seek(self, index: Index, value: Any, columns: frozenset[int] | None = None) -> Iterable[Row]:
         """Rows whose key in `index` equals `value`: bare for one column, else a tuple.
 
         A None in `value` finds rows with NULL there, for IS NULL; `=` never finds them, so its caller must not ask.
+        Values outside `columns` may be None.
         """
-        return index.store.seek(self, index, value, False)
+        return index.store.seek(self, index, value, False, columns)
 
-    def seek_items(self, index: Index, value: Any) -> Iterable[tuple[Key, Row]]:
+    def seek_items(self, index: Index, value: Any, columns: frozenset[int] | None = None) -> Iterable[tuple[Key, Row]]:
         """As `seek`, with the keys."""
-        items = index.store.seek(self, index, value, True)
+        items = index.store.seek(self, index, value, True, columns)
         return items if index.store.is_on_disk else [*items]
 
     def seek_many(self, index: Index, values: Collection[Any]) -> list[Row]:
@@ -219,6 +220,7 @@ class Reads(View):
         limit: int | None = None,
         any_order: bool = False,
         with_keys: bool = False,
+        columns: frozenset[int] | None = None,
     ) -> Iterable[Any]:
         """Rows whose key in `index` (a table: its primary key) lies between `low` and `high`, lazily, in the index's
         order.
@@ -229,6 +231,7 @@ class Reads(View):
         `reverse` reads the index backwards. Without `nulls`, rows with NULL behind the common prefix are left out.
 
         At most `limit` rows are returned. With `any_order`, the caller reads all rows and ignores their order.
+        Values outside `columns` may be None.
         """
         if not isinstance(index, Index):
             index = index.primary or primary_of(index)
@@ -246,6 +249,7 @@ class Reads(View):
                 and low_inclusive
                 and high_inclusive
                 and not with_keys
+                and (columns is None or limit is not None)
             ):
                 short = store.storage.read_group(index, prefix, backwards, limit, self.snapshot, self.by_table)
                 if short is not None:
@@ -277,6 +281,10 @@ class Reads(View):
             )
             if short is not None:
                 return short
+        if columns is not None:
+            rows = store.storage.read_columns(self, index, start, stop, backwards, with_keys, columns)
+            if rows is not None:
+                return rows if limit is None else islice(rows, limit)
         if limit and limit > FIRST_BATCH and store.is_on_disk and limit > store.batch_rows():
             return islice(scan(self, index, start, stop, backwards, with_keys), limit)
         size = limit or FIRST_BATCH
@@ -304,9 +312,12 @@ class Reads(View):
         high_inclusive: bool = True,
         reverse: bool = False,
         nulls: bool = True,
+        columns: frozenset[int] | None = None,
     ) -> Iterable[tuple[Key, Row]]:
         """As `range`, with the keys."""
-        return Reads.range(self, index, low, high, low_inclusive, high_inclusive, reverse, nulls, None, False, True)
+        return Reads.range(
+            self, index, low, high, low_inclusive, high_inclusive, reverse, nulls, None, False, True, columns
+        )
 
     def _may_see_null(self, index: Index) -> bool:
         """Whether a visible row may have NULL in a single-column index."""

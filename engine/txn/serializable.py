@@ -196,9 +196,9 @@ class SerializableTransaction(Transaction):
         self._reads_of(store).read_all()
         return super().count(store)
 
-    def seek(self, index: Index, value: Any) -> Iterable[Row]:
+    def seek(self, index: Index, value: Any, columns: frozenset[int] | None = None) -> Iterable[Row]:
         """Rows whose key in `index` equals `value`."""
-        items = self.seek_items(index, value)
+        items = self.seek_items(index, value, columns)
         return [row for _, row in items] if type(items) is list else (row for _, row in items)
 
     def seek_many(self, index: Index, values: Collection[Any]) -> list[Row]:
@@ -209,13 +209,13 @@ class SerializableTransaction(Transaction):
         """As `seek_items`, for several values."""
         return [item for value in values for item in self.seek_items(index, value)]
 
-    def seek_items(self, index: Index, value: Any) -> Iterable[tuple[Key, Row]]:
+    def seek_items(self, index: Index, value: Any, columns: frozenset[int] | None = None) -> Iterable[tuple[Key, Row]]:
         """As `seek`, with the keys."""
         reads = self._reads_of(index.store)
         if reads.whole:
-            return super().seek_items(index, value)
+            return super().seek_items(index, value, columns)
         reads.values.setdefault(index, set()).add(value)
-        items = super().seek_items(index, value)
+        items = super().seek_items(index, value, columns)
         if type(items) is not list:
             return self._noted(reads, items, index.store)
         reads.keys.update([key for key, _ in items])
@@ -238,9 +238,12 @@ class SerializableTransaction(Transaction):
         limit: int | None = None,
         any_order: bool = False,
         with_keys: bool = False,
+        columns: frozenset[int] | None = None,
     ) -> Iterable[Any]:
         """Rows whose key in `index` lies between `low` and `high`; all of the range counts as read."""
-        items = islice(self.range_items(index, low, high, low_inclusive, high_inclusive, reverse, nulls), limit)
+        items = islice(
+            self.range_items(index, low, high, low_inclusive, high_inclusive, reverse, nulls, columns), limit
+        )
         return items if with_keys else (row for _, row in items)
 
     def range_items(
@@ -252,6 +255,7 @@ class SerializableTransaction(Transaction):
         high_inclusive: bool = True,
         reverse: bool = False,
         nulls: bool = True,
+        columns: frozenset[int] | None = None,
     ) -> Iterable[tuple[Key, Row]]:
         """As `range`, with the keys."""
         if not isinstance(index, Index):
@@ -262,7 +266,7 @@ class SerializableTransaction(Transaction):
         elif not reads.whole:
             bounds: Range = (low, high, low_inclusive, high_inclusive)
             reads.ranges.setdefault(index, {})[bounds] = None
-        items = super().range_items(index, low, high, low_inclusive, high_inclusive, reverse, nulls)
+        items = super().range_items(index, low, high, low_inclusive, high_inclusive, reverse, nulls, columns)
         return self._noted(reads, items, index.store)
 
     @staticmethod

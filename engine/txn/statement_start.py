@@ -111,11 +111,11 @@ class _SharingReader:
                 row = previous[key] if key in previous else store.get(key, self.snapshot)
         return row
 
-    def seek(self, index: Index, value: Any) -> Iterable[Row]:
+    def seek(self, index: Index, value: Any, columns: frozenset[int] | None = None) -> Iterable[Row]:
         """As `Reads.seek`, and like `get` without a copy."""
         store, start = index.store, self._start
         if store.is_on_disk and _is_long(self._shared.seek(index, value), store):
-            return start.copy(self._txn, self._tables).seek(index, value)
+            return start.copy(self._txn, self._tables).seek(index, value, columns)
         if not start.has_written(self._tables):
             return list(self._shared.seek(index, value))
         writes = start.few_writes()

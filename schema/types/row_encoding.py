@@ -26,7 +26,8 @@ change. The forms alone decode a row, whatever has happened to its types since.
 from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import date, datetime, timedelta
 from decimal import Decimal
-from itertools import repeat
+from functools import partial
+from operator import call
 from types import NoneType
 from typing import Any, Final, NamedTuple
 from uuid import UUID
@@ -35,7 +36,7 @@ from msgpack import unpackb
 
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack, restore, unpack_tuples
-from exdbsql.schema.types.column_decoding import EPOCH, EPOCH_UTC
+from exdbsql.schema.types.column_decoding import EPOCH, EPOCH_UTC, timestamps_of
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.nested_types import structure_from_wire, structure_to_wire
 from exdbsql.schema.types.sql_types import SqlType
@@ -46,6 +47,8 @@ from exdbsql.schema.values.record import Record
 from exdbsql.schema.values.special_numbers import ordered_float
 
 Row = tuple[Any, ...]
+ColumnDecoder = Callable[[Sequence[Any]], Iterable[Any]]
+"""Converts the stored values of one column."""
 
 _PLAIN: Final = "plain"
 _UNUSUAL: Final = frozenset({NoneType, tuple})
@@ -62,7 +65,7 @@ class RowCodec:
         types: the type of each column, or None for a column of any SQL values or tuples of them.
     """
 
-    __slots__ = ("_decoders", "_encoders", "_forms", "_wire")
+    __slots__ = ("_decoders", "_encoders", "_forms", "_wire", "column_decoders")
 
     def __init__(self, types: Iterable[SqlType | None]) -> None:
         self._use(list(map(_form_of, types)))
@@ -70,6 +73,7 @@ class RowCodec:
     def _use(self, wire: Sequence[Any]) -> None:
         self._wire = pack(wire)
         self._forms = tuple(map(_form_from_wire, wire))
+        self.column_decoders: list[ColumnDecoder] = [partial(_decode_column, form) for form in self._forms]
         self._encoders = tuple((at, form.usual, form.encode) for at, form in enumerate(self._forms) if form)
         self._decoders = tuple((at, form.decode) for at, form in enumerate(self._forms) if form)
 
@@ -113,42 +117,48 @@ class RowCodec:
         """Encode each row."""
         return list(map(self.encode if self._encoders else pack, rows))
 
-    def decode_many(self, datas: Collection[bytes], columns: frozenset[int] | None = None) -> list[Row]:
-        """Decode each row. If `columns` is given, the values at other positions may be None."""
+    def decode_many(self, datas: Collection[bytes], columns: object = None) -> list[Row]:
+        """Decode each row."""
         if len(datas) < _FEWEST_BY_COLUMN:
             return list(map(self.decode, datas))
-        if columns is not None and not columns:
-            return [(None,) * len(self._forms)] * len(datas)
-        rows = _unpacked(b"".join([b"\xdd" + len(datas).to_bytes(4), *datas]))  # the header of a msgpack array
+        rows = stored_rows(datas)
         if not self._decoders:
             return list(rows)
-        decoded = [
-            _decode_column(form, stored) if columns is None or at in columns else repeat(None, len(rows))
-            for at, (form, stored) in enumerate(zip(self._forms, zip(*rows, strict=True), strict=True))
-        ]
-        return list(zip(*decoded, strict=True))
+        return list(zip(*map(call, self.column_decoders, zip(*rows, strict=True)), strict=True))
+
+
+def stored_rows(datas: Collection[bytes]) -> Sequence[Row]:
+    """Split each row into its stored values, which `RowCodec.column_decoders` convert."""
+    rows: Sequence[Row] = unpacked(_as_array(datas))
+    return rows
+
+
+def _as_array(datas: Collection[bytes]) -> bytes:
+    return b"".join([b"\xdd" + len(datas).to_bytes(4), *datas])
 
 
 class _Form(NamedTuple):
-    """Converts the values of exactly the class `usual`. `encode` may escape one."""
+    """Converts the values of exactly the class `usual`. `encode` may escape one. `decode_all` is faster for many."""
 
     usual: type
     encode: Callable[[Any], Any]
     decode: Callable[[Any], Any]
+    decode_all: ColumnDecoder | None = None
 
 
 def _escaped(value: Any) -> tuple[bytes]:
     return (pack(value),)
 
 
-def _unpacked(data: bytes) -> Any:
+def unpacked(data: bytes) -> Any:
+    """The inverse of `pack`, for stored values."""
     return unpackb(data, use_list=False, ext_hook=restore, unicode_errors="surrogatepass")
 
 
 def _encode_column(form: _Form | None, values: Sequence[Any]) -> Sequence[Any]:
     if form is None:
         return values
-    usual, encode, _ = form
+    usual, encode = form[:2]
     return [encode(one) if type(one) is usual else None if one is None else _escaped(one) for one in values]
 
 
@@ -157,7 +167,7 @@ def _decode_column(form: _Form | None, stored: Sequence[Any]) -> Iterable[Any]:
         return stored
     decode = form.decode
     if _UNUSUAL.isdisjoint(map(type, stored)):
-        return map(decode, stored)
+        return form.decode_all(stored) if form.decode_all else map(decode, stored)
     return [None if one is None else unpack_tuples(one[0]) if type(one) is tuple else decode(one) for one in stored]
 
 
@@ -167,6 +177,7 @@ def _timestamp_form(epoch: datetime) -> _Form:
         datetime,
         lambda value: (value - epoch) // _MICROSECOND if value.tzinfo is zone else _escaped(value),
         lambda microseconds: epoch + _MICROSECOND * microseconds,
+        partial(timestamps_of, epoch),
     )
 
 
@@ -183,7 +194,7 @@ def _array_form(element: _Form | None) -> _Form:
     return _Form(
         Array,
         lambda value: pack(_encode_column(element, value.elements)),
-        lambda data: Array.of_elements(tuple(_decode_column(element, _unpacked(data)))),
+        lambda data: Array.of_elements(tuple(_decode_column(element, unpacked(data)))),
     )
 
 
@@ -201,11 +212,21 @@ _SCALAR_FORMS: Final = {
     "any": _Form(int, int, int),
     "float": _Form(float, float, ordered_float),
     "numeric": _Form(Decimal, lambda value: str(value) if value.is_finite() else _escaped(value), Decimal),
-    "date": _Form(date, lambda value: value.toordinal() - _EPOCH_DAY, lambda days: date.fromordinal(days + _EPOCH_DAY)),
+    "date": _Form(
+        date,
+        lambda value: value.toordinal() - _EPOCH_DAY,
+        lambda days: date.fromordinal(days + _EPOCH_DAY),
+        lambda column: map(date.fromordinal, map(_EPOCH_DAY.__add__, column)),
+    ),
     "timestamp": _timestamp_form(EPOCH),
     "timestamptz": _timestamp_form(EPOCH_UTC),
     "uuid": _Form(UUID, lambda value: value.int.to_bytes(16), lambda data: UUID(int=int.from_bytes(data))),
-    "jsonb": _Form(Jsonb, lambda value: pack(value.root), lambda data: Jsonb.of_root(unpackb(data, ext_hook=restore))),
+    "jsonb": _Form(
+        Jsonb,
+        lambda value: pack(value.root),
+        lambda data: Jsonb.of_root(unpackb(data, ext_hook=restore)),
+        lambda column: Jsonb.of_roots(unpackb(_as_array(column), ext_hook=restore)),
+    ),
 }
 
 

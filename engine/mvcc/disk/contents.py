@@ -19,7 +19,9 @@ from exdbsql.engine.disk.rocks import BATCH_BYTES
 from exdbsql.engine.mvcc.advisory_work import size_estimator
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys, ChangedKeys
+from exdbsql.engine.mvcc.disk.column_cache import ENTRIES
 from exdbsql.engine.mvcc.disk.entry_keys import encode_parts, entry_keys
+from exdbsql.engine.mvcc.disk.entry_values import EntryValues
 from exdbsql.engine.mvcc.disk.generations import Generation
 from exdbsql.engine.mvcc.disk.key_sample import KeySample
 from exdbsql.engine.mvcc.disk.layouts import Item, Layouts
@@ -52,6 +54,7 @@ class Contents:
     Attributes:
         rows: the encoded rows by stored key.
         spaces: the entries of each secondary index.
+        entry_values: the readers of the entries of an index, and of its stored keys.
         encode: returns the stored form of a key.
         past: the earlier generations that snapshots may need, oldest first.
         changes: the changed keys that the row versions of these generations and of this one lack.
@@ -65,6 +68,7 @@ class Contents:
     def __init__(self, store: TableStore, disk: Disk, rows: KeySpace | None = None) -> None:
         self.disk, self.rows = disk, rows or disk.new_space()
         self.spaces: WeakKeyDictionary[Index, KeySpace] = WeakKeyDictionary()
+        self.entry_values: WeakKeyDictionary[Index, tuple[EntryValues, EntryValues]] = WeakKeyDictionary()
         self.layouts = Layouts(store)
         self.encode = encode_parts if len(store.definition.key_positions) > 1 else encode_key
         self.versions, self.cache, self.sample = OldVersions(), CachedRows(disk), KeySample()
@@ -102,7 +106,7 @@ class Contents:
     def projected(self, store: TableStore, projection: Projection) -> "Contents":
         """Return the newest rows under the definition of `store`, without indexes. Both use one handle of the rows."""
         other = self._copy(self.rows, {})
-        other.layouts = self.layouts.projected(store, projection)
+        other.layouts, other.entry_values = self.layouts.projected(store, projection), WeakKeyDictionary()
         other._size_of = size_estimator(row_size_function, store.definition)
         return other
 
@@ -206,6 +210,8 @@ class Contents:
             self._write(some, indexes)
             size = sum([_CACHE_ENTRY_BYTES + (self._size_of(row) if row else 0) for _, _, _, row in some])
             self.cache.replace({at: None if row is None else (key, row) for at, key, _, row in some}, size)
+            if self.cache.segments:
+                self._evict_chunks(some, indexes)
         for _, _, old, row in changes:
             if old is None:
                 counts.inserted += 1
@@ -215,6 +221,15 @@ class Contents:
                 counts.deleted += 1
             else:
                 counts.updated += 1
+
+    def _evict_chunks(self, changes: list[_Change], indexes: Sequence[Index]) -> None:
+        """A functional index loses all its chunks, so that its expressions run only once."""
+        by_space: dict[int, Index | None] = {self.space_of(one).number: one for one in indexes if not one.is_functional}
+        by_space[self.rows.number] = None
+        for number, segments in self.cache.segments.copy().items():
+            if segments:
+                changed = list(_changed_chunks(by_space[number], changes)) if number in by_space else None
+                self.cache.evict_chunks(number, changed)
 
     def fill(self, writes: Writes, indexes: Sequence[Index]) -> list[Key]:
         """Change rows that no snapshot reads yet. Return the keys that had a row."""
@@ -297,6 +312,18 @@ def _growth(changes: list[_Change]) -> int:
 
 def _batches(changes: list[_Change]) -> list[list[_Change]]:
     return [changes[at : at + BATCH_KEYS] for at in range(0, len(changes), BATCH_KEYS)]
+
+
+def _changed_chunks(index: Index | None, changes: list[_Change]) -> Iterator[tuple[bytes, Iterable[int]]]:
+    for key, _, old, row in changes:
+        lost, gained = [
+            () if one is None else entry_keys(index, key, one, index.value_of) if index else (key,)
+            for one in (old, row)
+        ]
+        if old and row and lost == gained:
+            yield from ((entry, compress(range(len(row)), map(is_not, old, row))) for entry in lost)
+        else:
+            yield from ((entry, (ENTRIES,)) for entry in (*lost, *gained))
 
 
 def _entry_writes(index: Index, changes: Iterable[_Change]) -> Iterator[tuple[bytes, bytes | None]]:

@@ -1,13 +1,15 @@
 """Lookups and ordered scans in the indexes of a table on disk, merged with the reader's own writes."""
 
 from collections.abc import Callable, Collection, Iterator
-from itertools import chain, compress
+from heapq import merge
+from itertools import chain, compress, islice
 from operator import attrgetter, itemgetter
 from typing import TYPE_CHECKING, Any, Final
 from weakref import ref
 
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.disk.entry_keys import END, NULL_HIGH, encode_bounds, encode_value
+from exdbsql.engine.mvcc.disk.layouts import Columns
 from exdbsql.engine.mvcc.disk.ranges import Stretch, beyond, stretches
 from exdbsql.engine.mvcc.entries import keys_of_bucket
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
@@ -21,6 +23,7 @@ if TYPE_CHECKING:
 
 _Found = tuple[bytes, Key, Any]
 """A position in an index, a key and its row."""
+_FEW_OWN: Final = 32
 _position: Final = itemgetter(0)
 _item: Final = itemgetter(1, 2)
 _row: Final = itemgetter(2)
@@ -62,16 +65,46 @@ def may_contain(store: "DiskStore", index: Index, values: Collection[Any], snaps
     )
 
 
-def seek(store: "DiskStore", view: View, index: Index, value: Any, with_keys: bool) -> Iterator[Any] | list[Any]:
+def seek(
+    store: "DiskStore", view: View, index: Index, value: Any, with_keys: bool, columns: Columns = None
+) -> Iterator[Any] | list[Any]:
     """See `Storage.seek`. Few rows come as a list, and many are read on demand."""
     overlay = view.by_table.get(store.table)
-    parts = _committed(store, view, index, bounds_of(index, value), False, FIRST_BATCH)
-    result, first = _items if with_keys else _rows, next(parts)
+    parts = _committed(store, view, index, bounds_of(index, value), False, FIRST_BATCH, columns, with_keys)
     own: list[Any] = []
     if overlay is not None:
         writes = overlay.writes
         own = [(key, writes[key]) if with_keys else writes[key] for key in overlay.own_keys(index, value)]
-    found = result(first)
+    return _joined(parts, with_keys, own)
+
+
+def read_columns(
+    store: "DiskStore",
+    view: View,
+    index: Index,
+    near: Bound,
+    far: Bound,
+    reverse: bool,
+    with_keys: bool,
+    columns: Columns,
+) -> Iterator[Any] | list[Any] | None:
+    """See `Shortcuts.read_columns`. It declines if the range has many own rows."""
+    bounds = encode_bounds(index, far, near) if reverse else encode_bounds(index, near, far)
+    overlay = view.by_table.get(store.table)
+    own = [] if overlay is None else list(islice(_own(overlay, index, near, far, reverse, _FEW_OWN), _FEW_OWN))
+    if len(own) == _FEW_OWN or (overlay is not None and overlay.is_spilled):
+        return None
+    parts = _committed(store, view, index, bounds, reverse, FIRST_BATCH, columns, with_keys)
+    if not own:
+        return _joined(parts, with_keys, [])
+    own = sorted((one for one in own if bounds[0] <= one[0] < bounds[1]), key=_position, reverse=reverse)
+    committed = chain.from_iterable(zip(*part[:3], strict=True) for part in parts)
+    return map(_item if with_keys else _row, merge(committed, own, key=_position, reverse=reverse))
+
+
+def _joined(parts: Iterator[Stretch], with_keys: bool, own: list[Any]) -> Iterator[Any] | list[Any]:
+    result = _items if with_keys else _rows
+    found = result(first := next(parts))
     while first.rest is not None and len(found) < FIRST_BATCH:
         found += result(first := next(parts))
     return found + own if first.rest is None else chain(found, chain.from_iterable(map(result, parts)), own)
@@ -121,13 +154,20 @@ def _own(overlay: Overlay, index: Index, near: Bound, far: Bound, reverse: bool,
 
 
 def _committed(
-    store: "DiskStore", view: View, index: Index, bounds: tuple[bytes, bytes], reverse: bool, size: int
+    store: "DiskStore",
+    view: View,
+    index: Index,
+    bounds: tuple[bytes, bytes],
+    reverse: bool,
+    size: int,
+    columns: Columns = None,
+    with_keys: bool = True,
 ) -> Iterator[Stretch]:
     """Iterate over the rows of the snapshot that the reader has not written."""
     snapshot, overlay = view.snapshot, view.by_table.get(store.table)
     if overlay is None:
-        return stretches(store._contents.at(snapshot), index, snapshot, bounds, size, reverse)
-    return _unwritten(store, snapshot, overlay, index, bounds, reverse, size)
+        return stretches(store._contents.at(snapshot), index, snapshot, bounds, size, reverse, columns, with_keys)
+    return _unwritten(store, snapshot, overlay, index, bounds, reverse, size, columns)
 
 
 def _unwritten(
@@ -138,12 +178,15 @@ def _unwritten(
     bounds: tuple[bytes, bytes],
     reverse: bool,
     size: int,
+    columns: Columns,
 ) -> Iterator[Stretch]:
     """`Overlay.skips` remembers where the written rows at the start of the range end."""
     skips = overlay.skips if overlay.indexed else {}
     origin = (index, bounds, reverse, min(store.table.changed_at, snapshot))
     bounds, is_at_start = skips.get(origin, bounds), True
-    for entries, keys, rows, rest in stretches(store._contents.at(snapshot), index, snapshot, bounds, size, reverse):
+    for entries, keys, rows, rest in stretches(
+        store._contents.at(snapshot), index, snapshot, bounds, size, reverse, columns
+    ):
         kept = [key not in overlay.writes for key in keys]
         is_at_start = is_at_start and not any(kept)
         if is_at_start and rest is not None:

@@ -2,15 +2,25 @@
 
 from collections.abc import Iterator
 from itertools import compress
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS
 from exdbsql.engine.disk.range_cache import is_last
 from exdbsql.engine.mvcc.batches import GROWTH
+from exdbsql.engine.mvcc.disk.column_cache import ENTRIES
+from exdbsql.engine.mvcc.disk.column_reads import from_entries, read_columns
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.layouts import Columns
+from exdbsql.engine.mvcc.disk.stored_columns import join
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.storage import NEWEST
 from exdbsql.engine.mvcc.versions import Key, Row
+
+_LONG_READ: Final = 128
+_FEW_ROWS: Final = 4
+"""So many rows come from the row cache even if the index has their values, which is faster when the read is repeated."""
+_FEW_COLUMNS: Final = 4
+"""For more columns of a small table, the row cache is faster than the column cache."""
 
 
 class Stretch(NamedTuple):
@@ -30,10 +40,14 @@ def stretches(
     size: int,
     reverse: bool = False,
     columns: Columns = None,
+    with_keys: bool = True,
 ) -> Iterator[Stretch]:
-    """Yield a range of an index, or of the table for None, in stretches that grow from `size` rows."""
+    """Yield a range of an index, or of the table for None, in stretches that grow from `size` rows.
+
+    Values outside `columns` may be None, and a stretch may then exceed its size. It needs entries and keys only `with_keys`.
+    """
     while True:
-        stretch = read_stretch(contents, index, snapshot, bounds, size, reverse, columns)
+        stretch = read_stretch(contents, index, snapshot, bounds, size, reverse, columns, with_keys)
         yield stretch
         if stretch.rest is None:
             return
@@ -54,25 +68,64 @@ def read_stretch(
     size: int,
     reverse: bool = False,
     columns: Columns = None,
+    with_keys: bool = True,
 ) -> Stretch:
-    """Return the first of the `stretches`. Full batches of a large table belong to a scan, and bypass the caches."""
+    """Return the first of the `stretches`."""
     index = None if index is None or index.is_primary else index
+    layouts, versions = contents.layouts, contents.versions
+    with_keys = with_keys or versions.latest > snapshot
+    if columns is not None and with_keys:
+        columns |= layouts._key_positions or {-1}
+    # A read at NEWEST may see a bulk change in progress, which evicts no chunks.
+    is_long = size >= _LONG_READ and snapshot < NEWEST and bounds[0] < bounds[1]
+    if columns is None or not is_long or (len(columns) > _FEW_COLUMNS and contents.is_small):
+        newest = _by_rows(contents, index, bounds, size, reverse, columns, with_keys)
+    else:
+        found, count, part = read_columns(
+            contents, index, bounds, reverse, columns | {ENTRIES} if with_keys else columns
+        )
+        rest = None if part == bounds else part[not reverse]
+        newest = Stretch(list(found[ENTRIES][1]) if with_keys else [], *join(layouts, found, count, with_keys), rest)
+        for values in newest[:3] if reverse else ():
+            values.reverse()
+    if versions.latest <= snapshot:
+        return newest
+    if not with_keys:  # A commit has begun meanwhile.
+        return read_stretch(contents, index, snapshot, bounds, size, reverse, columns)
+    return _at_snapshot(contents, index, snapshot, bounds, reverse, min(size, contents.batch_rows), newest)
+
+
+def _by_rows(
+    contents: Contents,
+    index: Index | None,
+    bounds: tuple[bytes, bytes],
+    size: int,
+    reverse: bool,
+    columns: Columns,
+    with_keys: bool,
+) -> Stretch:
+    """Full batches of a large table belong to a scan, and bypass the caches."""
     space, is_cached = contents.rows if index is None else contents.space_of(index), True
     if size > 1 and size >= (most := contents.batch_rows):
         size, is_cached = most, index is not None or contents.is_small
     writes = contents.cache.writes
     entries, values = batch = (space.read_cached if is_cached else space.read)(bounds[0], bounds[1], reverse, size)
     rest = None if is_last(batch, size) else beyond(entries[-1], reverse)
-    if is_cached:
-        items = contents.cached_items(entries, values, writes) if index is None else contents.items(values)
-        if not all(items):  # a concurrent commit
-            entries, items = list(compress(entries, items)), list(filter(None, items))
-        newest = Stretch(entries, [key for key, _ in items], [row for _, row in items], rest)
-    else:
-        newest = Stretch(entries, *contents.layouts.decode_many(values, columns), rest)
-    if contents.versions.latest > snapshot:
-        return _at_snapshot(contents, index, snapshot, bounds, reverse, size, newest)
-    return newest
+    if not is_cached:
+        return Stretch(entries, *contents.layouts.decode_many(values), rest)
+    if (
+        index
+        and columns is not None
+        and (len(values) > _FEW_ROWS or not columns)
+        and not all(map(contents.cache.young.get, values))
+    ):
+        found = from_entries(contents, index, entries, values, columns)
+        if found is not None:
+            return Stretch(entries, *join(contents.layouts, found, len(entries), with_keys), rest)
+    items = contents.cached_items(entries, values, writes) if index is None else contents.items(values)
+    if not all(items):  # a concurrent commit
+        entries, items = list(compress(entries, items)), list(filter(None, items))
+    return Stretch(entries, [key for key, _ in items], [row for _, row in items], rest)
 
 
 def _at_snapshot(

@@ -1,14 +1,16 @@
 """A bounded cache of decoded rows, which the tables of one disk share.
 
 Each table has a young and an old dict. A read or a commit puts its row into the young one. When the young dicts fill half
-of the budget, they replace the old ones. That approximates LRU without work for most hits. Scans of large tables bypass it.
+of the budget, they replace the old ones. That approximates LRU without work for most hits. Long reads use
+:mod:`.column_cache` instead, which may take half of the budget.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 from weakref import WeakKeyDictionary, WeakSet
 
 from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, ColumnCache, Segment, first_part
 from exdbsql.engine.mvcc.disk.layouts import Item
 from exdbsql.schema.base.locks import new_lock
 
@@ -20,10 +22,10 @@ class RowCache:
         reads, misses: the rows that were read by key, and those of them that had to be decoded.
     """
 
-    __slots__ = ("capacity", "lock", "misses", "reads", "tables", "young_bytes")
+    __slots__ = ("capacity", "columns", "lock", "misses", "reads", "tables", "young_bytes")
 
     def __init__(self, capacity: int) -> None:
-        self.capacity = capacity
+        self.capacity, self.columns = capacity, ColumnCache(capacity // 2)
         self.lock = new_lock()
         self.tables: WeakSet[CachedRows] = WeakSet()
         self.reads = self.misses = self.young_bytes = 0
@@ -41,15 +43,17 @@ class CachedRows:
     """The newest rows of one table, by stored key.
 
     Attributes:
+        segments: those of each key space, by its number.
         writes: counts the finished writes. A reader notes it before it reads, so that it cannot cache a replaced row.
     """
 
-    __slots__ = ("__weakref__", "old", "shared", "writes", "young")
+    __slots__ = ("__weakref__", "old", "segments", "shared", "writes", "young")
 
     def __init__(self, disk: Disk) -> None:
         self.shared = cache_of(disk)
         self.young: dict[bytes, Item | None] = {}
         self.old: dict[bytes, Item | None] = {}
+        self.segments: dict[int, list[Segment]] = {}
         self.writes = 0
         with self.shared.lock:
             self.shared.tables.add(self)
@@ -68,10 +72,21 @@ class CachedRows:
             self._add(items, size)
             self.writes += 1
 
-    def clear(self) -> None:
-        """Evict all rows."""
+    def evict_chunks(self, number: int, changes: Iterable[tuple[bytes, Iterable[int]]] | None) -> None:
+        """Evict the chunks of some entries and positions, or else all of a key space. The call follows `replace`."""
         with self.shared.lock:
-            self.young, self.old = {}, {}
+            segments, evict = self.segments.get(number, []), self.shared.columns.evict
+            while changes is None and segments:
+                evict(segments[0], ENTRIES)
+            for entry, positions in changes or ():
+                if segment := first_part(segments, (entry, entry), False)[0]:
+                    for position in positions:
+                        evict(segment, position)
+
+    def clear(self) -> None:
+        """Evict all rows. The chunks become unreachable, and age."""
+        with self.shared.lock:
+            self.young, self.old, self.segments = {}, {}, {}
             self.writes += 1
 
     def move_to(self, other: "CachedRows") -> None:
@@ -84,7 +99,8 @@ class CachedRows:
         shared = self.shared
         self.young.update(items)
         shared.young_bytes += size
-        if shared.young_bytes > shared.capacity // 2:
+        if shared.young_bytes > (shared.capacity - shared.columns.size) // 2:
+            shared.columns.age()
             shared.young_bytes = 0
             for table in shared.tables:
                 table.old, table.young = table.young, {}

@@ -79,6 +79,7 @@ class DiskStore(Storage):
     may_contain = index_reads.may_contain
     seek = index_reads.seek
     read_range = index_reads.read_range
+    read_columns = index_reads.read_columns
     search = inverted_scan.search
     estimate_value = estimates.estimate_value
     estimate_range = estimates.estimate_range
@@ -108,7 +109,10 @@ class DiskStore(Storage):
     def scan(
         self, snapshot: int, select: Select, with_keys: bool, key_of: Callable[[Any], Key], columns: Columns = None
     ) -> Iterator[list[Any]]:
-        found = stretches(self._contents.at(snapshot), None, snapshot, (b"", END), FIRST_BATCH, False, columns)
+        columns = frozenset(range(len(self.table.definition.columns))) if columns is None else columns
+        found = stretches(
+            self._contents.at(snapshot), None, snapshot, (b"", END), FIRST_BATCH, False, columns, with_keys
+        )
         return (select(zip(one.keys, one.rows, strict=True) if with_keys else one.rows) for one in found)
 
     def export(self, snapshot: int, size: int) -> Iterator[tuple[list[Key], list[Row]]]:

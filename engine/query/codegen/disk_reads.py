@@ -1,6 +1,5 @@
 """Prepares a module for tables on disk, and lets a function for tables in memory notice that they have moved."""
 
-from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final
@@ -11,7 +10,7 @@ from exdbsql.engine.partitions.tree import PartitionTree, tree_of
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.codegen.spilling import may_read_many
 from exdbsql.engine.query.ir.expressions import Column
-from exdbsql.engine.query.ir.plan import CteScan, Derived, Scan, SetOperation, walk
+from exdbsql.engine.query.ir.plan import CteScan, Derived, HashAccess, Scan, SetOperation, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Insert
 from exdbsql.engine.query.ir.volatility import evaluated_parts, locks_rows
 from exdbsql.engine.query.parser.nesting import deeply
@@ -32,21 +31,21 @@ def scanned_stores(bound: BoundStatement, catalog: Catalog) -> list[TableStore |
 def expect_disk(module: Module, bound: BoundStatement) -> None:
     """Make a module that of a spilling form. A row that awaits a lock holds the function of its recheck, and cannot spill."""
     parts = evaluated_parts(bound)
-    module.reads_disk = True
-    if locks_rows(parts):
-        return
-    nodes = list(walk(parts))
-    module.spills = sum(isinstance(node, (Derived, CteScan, SetOperation)) for node in nodes) <= _MOST_NESTED
-    scans, used = [node for node in nodes if isinstance(node, Scan)], defaultdict[int, set[int]](set)
-    for node in (*nodes, *walk(tuple(scan.ensured for scan in scans))):
-        if isinstance(node, Column):
-            used[node.rel].add(node.index)
+    module.reads_disk, nodes, locks = True, list(walk(parts)), locks_rows(parts)
+    module.spills = (
+        not locks and sum(isinstance(one, (Derived, CteScan, SetOperation)) for one in nodes) <= _MOST_NESTED
+    )
+    scans = [node for node in nodes if isinstance(node, Scan)]
+    # A recheck and the key of a hash table read the columns of the conditions that an access path ensures.
+    ensured = [
+        one.ensured for one in scans if bound.changes or type(getattr(one.access, "common", one.access)) is HashAccess
+    ]
+    used = {(node.rel, node.index) for node in (*nodes, *walk(tuple(ensured))) if isinstance(node, Column)}
     targets = {change.target_rel for change in bound.changes if not isinstance(change, Insert)}
-    module.used_columns = {
-        scan.rel: frozenset(used[scan.rel])
-        for scan in scans
-        if not (scan.keyed or scan.rel in targets) and len(used[scan.rel]) < scan.width
-    }
+    for scan in scans:
+        if scan.rel not in targets:
+            positions = range(len(module.database.table(scan.table).definition.columns))
+            module.used_columns[scan.rel] = frozenset(at for at in positions if locks or (scan.rel, at) in used)
 
 
 class _SpillingForm:

@@ -43,13 +43,17 @@ class Demand:
 
 @lazy_dataclass()
 class IndexReads:
-    """Compiles the access paths of one scan. With `items`, they give (key, row) pairs instead of rows."""
+    """Compiles the access paths of one scan. With `items`, they give (key, row) pairs instead of rows.
+
+    Values outside `columns` may be None.
+    """
 
     module: Module
     compiler: ExpressionCompiler
     table: str
     demand: Demand
     items: bool
+    columns: frozenset[int] | None
 
     @recursive
     def source(self, access: p.Access | None) -> str:
@@ -59,7 +63,7 @@ class IndexReads:
             case p.PointAccess():
                 return self._call("get_many", access, f"[{key_of(access.key, self.compiler)}]")
             case p.SeekAccess():
-                call = self._call("seek", access, key_of(access.key, self.compiler))
+                call = self._call("seek", access, key_of(access.key, self.compiler) + self._columns(access))
                 call = f"islice({call}, {self.demand.count})" if self.demand.is_exact else call
                 return self._unless_null(call, access.key)
             case p.ListAccess():
@@ -113,7 +117,16 @@ class IndexReads:
             return self._call("get_many" if index is None else "seek_many", access, keys)
         lazily = module.bind("lookups", by_keys if index is None else by_values)
         method = ("get_many" if index is None else "seek") + "_items" * self.items
-        return f"{lazily}({module.reader}.{method}, {self._target(access)}, {keys})"
+        return f"{lazily}({module.reader}.{method}, {self._target(access)}, {keys}{self._columns(access) if index else ''})"
+
+    def _columns(self, access: p.Access) -> str:
+        """Source of the further argument that names the used columns. A merge of ordered ranges also reads the key."""
+        if (columns := self.columns) is None:
+            return ""
+        if isinstance(access, p.RangeAccess) and access.is_ordered:
+            index = index_of(self.module.database.table(self.table), access)
+            columns = columns.union(getattr(index, "inputs", index.positions))
+        return f", columns={self.module.constant(columns)}"
 
     def _call(self, method: str, access: p.Access, arguments: str) -> str:
         suffix = "_items" if self.items else ""
@@ -161,6 +174,7 @@ class IndexReads:
         rest += "" if access.nulls else ", False"
         if hint and not self.items:
             rest = f", {access.reverse}, {access.nulls}{hint}"
+        rest += self._columns(access)
         return self._call("range", access, f"{low}, {high}, {access.low_inclusive}, {access.high_inclusive}{rest}")
 
     def _bound(self, bound: Expr | None, prefix: list[str], access: p.RangeAccess) -> str:
@@ -174,7 +188,7 @@ class IndexReads:
     def _ranges(self, access: p.RangeAccess) -> str:
         index = self._target(access)
         low, high = (f"({self.compiler.value(e)},)" if e is not None else "()" for e in (access.low, access.high))
-        flags = f"{access.low_inclusive}, {access.high_inclusive}, {access.nulls}, {self.items}"
+        flags = f"{access.low_inclusive}, {access.high_inclusive}, {access.nulls}, {self.items}{self._columns(access)}"
         return f"ranges({self.module.reader}, {index}, {self._prefixes(access)}, {low}, {high}, {flags})"
 
     def _merged(self, access: p.RangeAccess) -> str:
@@ -184,7 +198,7 @@ class IndexReads:
         else:
             low, high = (self._bound(bound, [f"*{prefix}"], access) for bound in (access.low, access.high))
             flags = f"{access.low_inclusive}, {access.high_inclusive}, {access.reverse}, {access.nulls}"
-            one = self._call("range", access, f"{low}, {high}, {flags}")
+            one = self._call("range", access, f"{low}, {high}, {flags}{self._columns(access)}")
         merge = self._global(
             "merged_ranges", access, lambda store, one: partial(merged_ranges, index_of(store, one), one, self.items)
         )
@@ -193,7 +207,8 @@ class IndexReads:
     def _alternatives(self, access: p.RangeAccess, prefixes: str = "") -> str:
         values = self.tested_values(distinct_tests(access))
         read = self._global("key_ranges", access, lambda store, one: KeyRanges(index_of(store, one), one).rows)
-        return f"{read}({self.module.reader}, {prefixes or self._prefixes(access)}, [{values}], {self.items})"
+        rest = f"[{values}], {self.items}{self._columns(access)}"
+        return f"{read}({self.module.reader}, {prefixes or self._prefixes(access)}, {rest})"
 
 
 def index_of(store: TableStore, access: p.Access | None) -> Index:

@@ -61,19 +61,22 @@ class PartitionScan:
         if self._access.pruning == p.Pruning():
             return self._module.bind("leaves", self._tree.leaves)
         pruner = Pruner(self._tree, self._access.pruning)
-        reads = IndexReads(self._module, self._compiler, self._scan.table, self._demand, False)
+        reads = IndexReads(self._module, self._compiler, self._scan.table, self._demand, False, None)
         return f"{self._module.bind('pruned', pruner.leaves)}({reads.tested_values(pruner.tests)})"
 
     def _read(self, paths: dict[Leaf, Any]) -> str:
         module, (first, path) = self._module, next(iter(paths.items()))
+        columns = None if any(leaf.to_root for leaf in paths) else module.used_columns.get(self._scan.rel)
         if path is not None and not isinstance(path, p.HashAccess):
-            reads = _LeafReads(module, self._compiler, first.table.name, self._demand, self._scan.keyed, paths)
+            reads = _LeafReads(module, self._compiler, first.table.name, self._demand, self._scan.keyed, columns, paths)
             return reads.source(path)
+        if self._scan.keyed and module.reads_disk:
+            rows = f"{module.reader}.scan_in_batches(leaf.store, {module.constant(columns)}, True)"
+            return f"map(itemgetter(-1, slice(-1)), {rows})"
         if self._scan.keyed:
             return f"{module.reader}.items(leaf.store)"
-        if self._demand.count and module.reader == "txn":
+        if self._demand.count and module.reader == "txn" and not module.reads_disk:
             return f"{module.bind('scan_lazily', scan_lazily)}(txn, leaf.store)"
-        columns = None if any(leaf.to_root for leaf in paths) else module.used_columns.get(self._scan.rel)
         return f"{module.reader}.scan_in_batches(leaf.store, {module.constant(columns)})"
 
 

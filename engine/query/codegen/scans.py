@@ -266,7 +266,8 @@ class ScanCompiler:
 
     def _found(self, plan: Scan, frame: Frame, demand: Demand, *, items: bool) -> str:
         """The iterable of the rows that an index finds, or of their items."""
-        reads = IndexReads(self.module, self.streams.expressions(frame), plan.table, demand, items)
+        columns = self.module.used_columns.get(plan.rel)
+        reads = IndexReads(self.module, self.streams.expressions(frame), plan.table, demand, items, columns)
         rows = self.streams.iterable(reads.source(plan.access), plan.access, frame)
         return f"yielding({rows})" if self.module.reads_disk and not isinstance(plan.access, SearchAccess) else rows
 

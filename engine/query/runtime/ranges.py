@@ -44,11 +44,12 @@ def ranges(
     high_inclusive: bool,
     nulls: bool,
     items: bool,
+    columns: frozenset[int] | None = None,
 ) -> Iterator[Any]:
     """Rows (or their items) between the bounds behind each prefix; `low` and `high` are of one value, or empty."""
     read = txn.range_items if items else txn.range
     return chain.from_iterable(
-        read(index, (*prefix, *low), (*prefix, *high), low_inclusive, high_inclusive, False, nulls)
+        read(index, (*prefix, *low), (*prefix, *high), low_inclusive, high_inclusive, False, nulls, columns=columns)
         for prefix in yielding(prefixes)
     )
 
@@ -83,11 +84,18 @@ class KeyRanges:
         self._alternatives = [[(test.part, numbers[test]) for test in tests] for tests in access.alternatives]
         self.tests = list(numbers)
 
-    def rows(self, txn: Reads, prefixes: Iterable[Part], values: Sequence[Any], items: bool) -> Iterator[Any]:
+    def rows(
+        self,
+        txn: Reads,
+        prefixes: Iterable[Part],
+        values: Sequence[Any],
+        items: bool,
+        columns: frozenset[int] | None = None,
+    ) -> Iterator[Any]:
         """The rows, or items, of all ranges behind each prefix."""
         boxes, reverse = self._boxes(values), self._access.reverse
         return chain.from_iterable(
-            self._read(txn, span, reverse, items)
+            self._read(txn, span, reverse, items, columns)
             for prefix in yielding(prefixes)
             for span in (self._skipping(txn, prefix, boxes) if self._access.skips else self._spans(prefix, boxes))
         )
@@ -164,13 +172,16 @@ class KeyRanges:
             high = (prefix or None) if high is None else (*prefix, high)
         return low, high, not is_above_low, is_above_high
 
-    def _read(self, txn: Reads, span: Span, reverse: bool, items: bool) -> Iterable[Any]:
+    def _read(
+        self, txn: Reads, span: Span, reverse: bool, items: bool, columns: frozenset[int] | None
+    ) -> Iterable[Any]:
         index, (prefix, interval) = self._index, span
         if len(prefix) < index.width:
-            return (txn.range_items if items else txn.range)(index, *self._bounds(span), reverse, interval is None)
+            read = txn.range_items if items else txn.range
+            return read(index, *self._bounds(span), reverse, interval is None, columns=columns)
         key = prefix if index.width > 1 else prefix[0]
         if not index.is_primary:
-            return (txn.seek_items if items else txn.seek)(index, key)
+            return (txn.seek_items if items else txn.seek)(index, key, columns)
         row = txn.get(index.store, key)
         return () if row is None else ((key, row) if items else row,)
 
