@@ -7,9 +7,9 @@ from typing import Any, Protocol
 from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
 from exdbsql.engine.mvcc.builds.slices import time_slices
 from exdbsql.engine.mvcc.disposal import Disposal
-from exdbsql.engine.mvcc.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.journal import Journal, Journals
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
@@ -130,6 +130,7 @@ class TableBuild(RowsBuild):
                 if not rows.keys().isdisjoint(added):
                     raise self._conversion.duplicate(next(filter(rows.__contains__, added)))
                 untrack_each(added)
+            untrack_nested(list(added.values()))  # Converted arrays and records would cause long collections.
             untrack_each(added.values())
             self._journals.note(added)
             rows.update(added)
