@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from exdbsql import load_dictionary
+from exdbsql.engine.mvcc.disk.rows import DiskRows
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.inverted_index import InvertedIndex
@@ -25,6 +26,7 @@ OWNERS = (
     TABLE.storage,
     MemoryRows,
     MemoryStore,
+    DiskRows,
     DiskStore,
     Index,
     InvertedIndex,

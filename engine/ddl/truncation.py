@@ -38,7 +38,7 @@ def replaceable(database: EngineState, transaction: Transaction, stores: Collect
     is_standalone = database.sequence_log is None and not database.in_cluster
     kinds = (REPLICATED, TableKind.LOCAL) if is_standalone else (REPLICATED,) if database.in_cluster else ()
     allowed = [store for store in stores if store.kind in kinds and transaction.is_shared(store)]
-    found = [store for store in allowed if store.count() > FEW_ROWS or (store.is_on_disk and database.disk.damage)]
+    found = [store for store in allowed if store.count() > FEW_ROWS or store.storage.may_be_damaged]
     if found and database.before_ddl is not None:
         database.before_ddl()
     if not (is_standalone or database.sends_keys):  # below feature level 3

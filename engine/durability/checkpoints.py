@@ -11,7 +11,6 @@ thread therefore also writes checkpoints while the disk is open, and after a sho
 import logging
 from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
-from functools import partial
 from threading import get_ident
 from typing import Final
 from weakref import WeakMethod
@@ -26,7 +25,7 @@ from exdbsql.engine.durability.space_schedule import SpaceSchedule
 from exdbsql.engine.durability.stored_checks import stored_checks
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog
 from exdbsql.engine.mvcc.catalog import Definitions
-from exdbsql.engine.placement.sizes import bytes_in_memory
+from exdbsql.engine.placement.sizes import resident_bytes
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.shortages import SHORTAGES
@@ -90,7 +89,11 @@ class Checkpoints:
         self._ticker = Ticker("checkpoints", self._tick, database.supervisor)
         self._space, reserve = SpaceSchedule(database, log), database.disk.reserve
         if not isinstance(log, LogReader):
-            reserve.follow(log, partial(_memory_bytes, database), is_node=log.format_version == NODE_FORMAT)
+            reserve.follow(
+                log,
+                lambda: resident_bytes([*database.tables_by_id.values()]),
+                is_node=log.format_version == NODE_FORMAT,
+            )
             is_long = log.recovery_bytes()[1] > SMALL_LOG  # its replay can need large temporary files
             reserve.lend(RECOVERY, max(0, reserve.surplus()) // (1 if is_long else 4))
 
@@ -301,7 +304,3 @@ class Checkpoints:
             file.abandon()
             records.close()
         self._space.end()
-
-
-def _memory_bytes(database: EngineState) -> int:
-    return sum(bytes_in_memory(store) for store in list(database.tables_by_id.values()) if not store.is_on_disk)

@@ -6,6 +6,7 @@ from functools import partial
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.borrowed_store import BorrowedStore, BorrowedTable
 from exdbsql.engine.mvcc.disk.dots import move_dots
+from exdbsql.engine.mvcc.disk.row_cache import cache_of
 from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
 from exdbsql.engine.mvcc.disk.successors import borrow
 from exdbsql.engine.mvcc.index import Index
@@ -66,3 +67,9 @@ def frozen_copy(table: TableStore, version: int) -> TableStore:
         if copy.primary is not None:
             copy.storage.rebuild_index(copy.primary)
     return copy
+
+
+def row_cache_counts(disk: Disk) -> tuple[int, int]:
+    """Return the hits and misses of the cache that the tables of a disk share."""
+    cache = cache_of(disk)
+    return max(cache.reads - cache.misses, 0), cache.misses

@@ -117,6 +117,11 @@ class Storage(Shortcuts, Protocol):
     def beside(self, table: "TableStore") -> "Storage":
         """Return an empty store for another table, in the same place."""
 
+    @property
+    def may_be_damaged(self) -> bool:
+        """Whether a read can meet a damaged file, even among deleted rows."""
+        return self.disk is not None and bool(self.disk.damage)
+
     # Rows
 
     def get(self, key: Key, snapshot: int) -> Row | None:

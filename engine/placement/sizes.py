@@ -1,6 +1,6 @@
 """Estimates the memory that tables take, with their indexes. Without a memory limit, a sample stands for the rows."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import islice
 from typing import Final
 
@@ -27,6 +27,11 @@ def bytes_in_memory(store: TableStore) -> int:
     if store.distributed is not None:
         rows += len(store.distributed.items()) * _DOT_BYTES
     return rows + sum(count * KEY_ENTRY_BYTES if store.is_on_disk else one.size() for one in store.indexes.values())
+
+
+def resident_bytes(stores: Iterable[TableStore]) -> int:
+    """Estimate what some tables take in memory now."""
+    return sum(bytes_in_memory(store) for store in stores if not store.is_on_disk)
 
 
 def added_bytes(store: TableStore, writes: Writes) -> int:

@@ -127,7 +127,7 @@ class _TableEviction:
         store = self.store
         for keys in pieces(key for _, block in self._dots.blocks_unknown_to({}) for key in block.values()):
             while keys:
-                part, rows = next(read_slices(keys, partial(NEWEST_READS.get_each, store), is_on_disk=store.is_on_disk))
+                part, rows = next(read_slices(store, keys, partial(NEWEST_READS.get_each, store)))
                 yield keys[part], rows
                 del keys[part]
 

@@ -172,7 +172,7 @@ def _replaced(incoming: Incoming) -> Iterator[tuple[int, Sequence[Row]]]:
     """Yield batches of the committed rows that have incoming changes, each after the number of keys that were read."""
     store = incoming.store
     for keys in pieces(incoming.writes if store.count() else ()):
-        for _, rows in read_slices(keys, partial(NEWEST_READS.get_each, store), is_on_disk=store.is_on_disk):
+        for _, rows in read_slices(store, keys, partial(NEWEST_READS.get_each, store)):
             yield len(rows), list(filter(None, rows))
 
 

@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, TypeVar
 
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.steps import BYTES_PER_ROW
 from exdbsql.schema.types.codec import pack
@@ -40,12 +41,12 @@ def slices(rows: Sequence[Row | None]) -> list[slice]:
 
 
 def read_slices(
-    keys: list[Key], read: Callable[[list[Key]], list[Row | None]], *, is_on_disk: bool
+    store: TableStore, keys: list[Key], read: Callable[[list[Key]], list[Row | None]]
 ) -> Iterator[tuple[slice, list[Row | None]]]:
     """Yield the rows of a piece's keys in `slices`. Rows on disk are read a few at a time, because they may be wide."""
     start = 0
     while start < len(keys):
-        rows, room = ([] if is_on_disk else read(keys)), PIECE_ROWS * BYTES_PER_ROW
+        rows, room = ([] if store.is_on_disk else read(keys)), PIECE_ROWS * BYTES_PER_ROW
         while room > 0 and (at := start + len(rows)) < len(keys):
             some = read(keys[at : at + _READ_AT_ONCE])
             rows += some

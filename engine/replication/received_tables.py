@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.advisory_work import size_estimator
-from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
+from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store, staged_like
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.mvcc.inverted_index import with_companions
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, rows_size_function
@@ -120,7 +120,7 @@ class ReceivedTables:
         """Publish the rows and other changes as one version. The caller has the commit lock and adopts the dictionary."""
         database = self._database
         for store in database.tables_by_id.values():
-            is_used = store.count() or (store.is_on_disk and database.disk.damage)  # deleted rows can be damaged
+            is_used = store.count() or store.storage.may_be_damaged
             if store.kind is not TableKind.REPLICATED or not (is_used or store.definition.id in self._tables):
                 continue
             received = self._table(store.definition.id)
@@ -155,10 +155,10 @@ class ReceivedTables:
             self._draining.append(largest)
 
 
-def replace_rows(database: "EngineState", store: TableStore, staged: DiskStore) -> None:
-    """Give a table the rows of a staged store. The caller has the commit lock, and publishes the next version."""
+def replace_rows(database: "EngineState", store: TableStore, staged: DiskStore | None) -> None:
+    """Give a table the rows of a staged store, or none. The caller has the commit lock, and publishes the next version."""
     database.placement.move_now(store)
-    disk_store(store).replace_contents(database.head[0] + 1, staged)
+    disk_store(store).replace_contents(database.head[0] + 1, staged or staged_like(store, database.disk))
     database.unpruned[store] = None
 
 

@@ -75,7 +75,7 @@ class Selection:
     def _batches(self, reads: Reads) -> Iterator[Sequence[Change]]:
         store = self.store
         for keys, origins, counters, lineages in _columns(self.blocks):
-            for part, rows in read_slices(keys, partial(reads.get_each, store), is_on_disk=store.is_on_disk):
+            for part, rows in read_slices(store, keys, partial(reads.get_each, store)):
                 changes = ChangeColumns(
                     keys[part], rows, origins[part], counters[part], lineages[part] if any(lineages) else ()
                 )

@@ -16,7 +16,6 @@ from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.log.unapplied import SALVAGE_HINT, describe
 from exdbsql.engine.mvcc.disk.damaged_stores import make_unreadable
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots
@@ -88,8 +87,8 @@ def publish_around_damage(
     database.unreadable = damage.again()
     with halting(database):
         for store, writes in changes:
-            if isinstance(store.storage, DiskStore) and store.kind is REPLICATED:
-                make_unreadable(store.storage, version, damage)
+            if store.is_on_disk and store.kind is REPLICATED:
+                make_unreadable(store, version, damage)
             else:
                 sound.append((store, writes))
         finish_publication(database, version, position, sound, dots)

@@ -15,8 +15,8 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.durability.storage import Storage
-from exdbsql.engine.mvcc.disk.row_cache import cache_of
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
+from exdbsql.engine.mvcc.places import row_cache_counts
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.readiness import why_not_ready
@@ -231,8 +231,7 @@ def _disk_bytes(store: TableStore) -> int | None:
 def _disk(disk: Disk) -> DiskStatus | None:
     if not disk.is_open:
         return None
-    cache = cache_of(disk)
-    return DiskStatus(disk.file_bytes(), disk.memory_bytes, max(cache.reads - cache.misses, 0), cache.misses)
+    return DiskStatus(disk.file_bytes(), disk.memory_bytes, *row_cache_counts(disk))
 
 
 def cluster_status(node: ClusterNode) -> ClusterStatus:

@@ -21,7 +21,6 @@ from exdbsql.engine.ddl.node_local_rows import another_origin, is_recorded, succ
 from exdbsql.engine.mvcc.batches import CACHED_ROWS, batches_of
 from exdbsql.engine.mvcc.derived_rows import sized_batches
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.store import staged_like
 from exdbsql.engine.mvcc.places import frozen_copy, reset_dots
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
@@ -194,7 +193,7 @@ class KeptTables:
         if store.distributed is not None:
             reset_dots(store)
         if store.is_on_disk:
-            replace_rows(engine, store, staged_like(store, engine.disk))
+            replace_rows(engine, store, None)
         engine.publish([(store, dict.fromkeys(store.rows_at()))], engine.head[1], ())
         aside.tables[kept] = {one for one in store.reserved.key_holders() if isinstance(one, PreparedCommit)}
         for prepared in aside.tables[kept]:

@@ -8,8 +8,7 @@ import os
 import secrets
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.disk.damaged_stores import ReadableCopy, find_damage, uses_damaged_file
-from exdbsql.engine.mvcc.disk.store import disk_store
+from exdbsql.engine.mvcc.disk.damaged_stores import ReadableCopy, uses_damaged_file
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import origin_of
 from exdbsql.engine.replication.received_tables import replace_rows
@@ -28,16 +27,14 @@ def rewrite_damaged(engine: Engine, *, reads_all: bool = False) -> dict[int, str
     """Move the node-local tables out of damaged files, without logging. Describe the losses by table ID."""
     engine.exchange.complete_installation()
     losses = {}
-    for store in (one for one in node_local_stores(engine) if one.is_on_disk):
-        if reads_all:
-            find_damage(disk_store(store))
-        if uses_damaged_file(disk_store(store)) and (loss := _rewrite(engine, store)):
+    for store in node_local_stores(engine):
+        if uses_damaged_file(store, reads_all=reads_all) and (loss := _rewrite(engine, store)):
             losses[store.definition.id] = f"table {without_prefixes(store.name)} has lost {loss}"
     return losses
 
 
 def _rewrite(engine: Engine, store: TableStore) -> str:
-    before, copy = store.count(), ReadableCopy(disk_store(store), origin_of(engine.node_id, secrets.randbits(32)))
+    before, copy = store.count(), ReadableCopy(store, origin_of(engine.node_id, secrets.randbits(32)))
     replace_rows(engine, store, copy.staged)
     copy.install_dots()
     if copy.has_lost_dots:

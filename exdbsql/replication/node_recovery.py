@@ -299,7 +299,7 @@ class NodeRecovery:
             for store, dots in stores:
                 for made in dots.batches_unknown_to({**dots.vector, engine.origin: 0}):
                     keys = [key for key, _ in made]
-                    for part, rows in read_slices(keys, store.get_many, is_on_disk=store.is_on_disk):
+                    for part, rows in read_slices(store, keys, store.get_many):
                         changes: Changes = [(store, dict(zip(keys[part], rows, strict=True)))]
                         redo.rows(changes, engine.head[1], [(store, made[part])])
 

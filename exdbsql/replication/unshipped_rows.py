@@ -130,5 +130,5 @@ def _rows_outside(store: TableStore, shipped: DotSet) -> Iterator[LocalChange]:
     prefix = {origin: edges[1] for origin, edges in shipped.edges.items() if not edges[0]}
     for batch in store.distributed.batches_unknown_to(prefix):
         keys = [key for key, dot in batch if dot not in shipped]
-        for part, rows in read_slices(keys, store.get_many, is_on_disk=store.is_on_disk):
+        for part, rows in read_slices(store, keys, store.get_many):
             yield from (LocalChange(store, key, None, row) for key, row in zip(keys[part], rows, strict=True))

@@ -5,14 +5,12 @@ from itertools import islice
 from typing import Any, Final
 
 from exdbsql.engine.disk.key_space import KeySpace
-from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.entry_keys import END
 from exdbsql.engine.mvcc.disk.layouts import Item
 from exdbsql.engine.mvcc.disk.search_keys import CONFLICTS, GROUP_BYTES, group_prefix
 from exdbsql.engine.mvcc.disk.span_keys import longer_prefixes, overlapping, read_range
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE
-from exdbsql.engine.mvcc.storage import NEWEST
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.types.key_encoding import encode_key
@@ -20,15 +18,6 @@ from exdbsql.schema.values.spans import Span
 
 _ROWS_PER_GROUP: Final = 8
 """The search of one group costs about as much as reading this many rows."""
-
-
-def conflicting(contents: Contents, index: ExclusionIndex, value: Any) -> Iterator[tuple[Any, Key]]:
-    """Yield the (value, key) pairs of the newest rows that conflict with a value."""
-    rest = candidates(contents.space_of(index), index, value)
-    while stored_keys := list(islice(rest, contents.batch_rows)):
-        stored = filter(None, contents.items(stored_keys))
-        yield from among((one for one in stored if not contents.versions.has_changed(one[0], NEWEST)), index, value)
-    yield from among(contents.unindexed_rows(), index, value)
 
 
 def among(items: Iterable[Item], index: ExclusionIndex, value: Any) -> list[tuple[Any, Key]]:

@@ -8,7 +8,8 @@ from exdbsql.engine.disk.key_space import KeySpace, prefix_of
 from exdbsql.engine.mvcc.disk.dot_space import DotSpace
 from exdbsql.engine.mvcc.disk.dots import open_dots, space_of_dots
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
-from exdbsql.engine.mvcc.disk.store import DiskStore, staged_like
+from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store, staged_like
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import KeyDots
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.schema.base.dot_set import Dot
@@ -33,12 +34,13 @@ class _UnknownCount(OldVersions):
         raise self._error.again()
 
 
-def make_unreadable(store: DiskStore, version: int, error: DiskError) -> None:
+def make_unreadable(table: TableStore, version: int, error: DiskError) -> None:
     """Let reads from `version` on raise `error`, until the contents are replaced. Older snapshots are unaffected."""
+    store = disk_store(table)
     space = cast(KeySpace, _UnreadableSpace(error))
-    contents = store._contents._copy(space, dict.fromkeys(store.table.secondary_indexes(), space))
+    contents = store._contents._copy(space, dict.fromkeys(table.secondary_indexes(), space))
     contents.versions = _UnknownCount(store.count(), error)
-    store.table._journals.abandon()
+    table._journals.abandon()
     store._begin_generation(version, contents)
 
 
@@ -47,15 +49,13 @@ def _spaces(store: DiskStore) -> list[KeySpace]:
     return [store._contents.rows, *store._contents.spaces.values(), *dots]
 
 
-def find_damage(store: DiskStore) -> None:
-    """Read all of a table, so that the disk learns of its damaged files."""
-    for space in _spaces(store):
+def uses_damaged_file(table: TableStore, *, reads_all: bool) -> bool:
+    """Whether a file that is known to be damaged may have keys of the table. `reads_all` looks for damage first."""
+    if not isinstance(store := table.storage, DiskStore):
+        return False
+    for space in _spaces(store) if reads_all else ():
         for _ in space.readable_batches([]):
             pass
-
-
-def uses_damaged_file(store: DiskStore) -> bool:
-    """Whether a file that is known to be damaged may have keys of the table."""
     names = {path.name for path in store.disk.damaged_files.paths}
     return any(
         file.first_key < prefix_of(space.number + 1) and file.last_key >= prefix_of(space.number)
@@ -75,14 +75,15 @@ class ReadableCopy:
         has_lost_dots: whether a row or tombstone is missing, or has a new dot.
     """
 
-    def __init__(self, store: DiskStore, origin: int) -> None:
-        self.staged, self.has_lost_dots = staged_like(store.table, store.disk), False
+    def __init__(self, table: TableStore, origin: int) -> None:
+        store = disk_store(table)
+        self.staged, self.has_lost_dots = staged_like(table, store.disk), False
         self._store, self._origin, self._counter = store, origin, 0
         self._dots = DotSpace(store.disk.new_space())
         lost: _Ranges = []
         for _, datas in store._contents.rows.readable_batches(lost):
             self.staged.fill(dict(map(store._contents.layouts.decode, datas)))
-        if (old := space_of_dots(store.table.distributed)) is not None:
+        if (old := space_of_dots(table.distributed)) is not None:
             for batch in self._readable_dots(old, lost):
                 self._dots.assign([key for key, _ in batch], [dot for _, dot in batch])
             self.has_lost_dots = len(self._dots) - self._counter < len(old)

@@ -3,20 +3,18 @@
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final, TypeVar
 from weakref import ref
 
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.entry_keys import END, encode_bounds, entry_keys
 from exdbsql.engine.mvcc.disk.index_reads import bounds_of
+from exdbsql.engine.mvcc.disk.rows import DiskRows
 from exdbsql.engine.mvcc.entry_counts import positions
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.versions import Row
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.disk.store import DiskStore
 
 T = TypeVar("T")
 
@@ -45,7 +43,7 @@ def _sampled(contents: Contents, size: int) -> Iterator[tuple[bytes, Row]]:
             yield keys[at], contents.layouts.decode(data)[1]
 
 
-def sample(store: "DiskStore", size: int) -> list[Row]:
+def sample(store: DiskRows, size: int) -> list[Row]:
     """See `Storage.sample`."""
     return [row for _, row in _sampled(store._contents, size)]
 
@@ -72,7 +70,7 @@ def _between(contents: Contents, index: Index, start: bytes, stop: bytes) -> int
     return count if count < _COUNTED else max(count, estimate)
 
 
-def estimate_value(store: "DiskStore", index: Index, value: Any, overlay: Overlay | None = None) -> int:
+def estimate_value(store: DiskRows, index: Index, value: Any, overlay: Overlay | None = None) -> int:
     """See `Storage.estimate_value`."""
     if index.is_primary:
         return 1
@@ -80,13 +78,13 @@ def estimate_value(store: "DiskStore", index: Index, value: Any, overlay: Overla
     return count if overlay is None else count + overlay.estimate_value(index, value)
 
 
-def estimate_range(store: "DiskStore", index: Index, start: Bound, stop: Bound, overlay: Overlay | None = None) -> int:
+def estimate_range(store: DiskRows, index: Index, start: Bound, stop: Bound, overlay: Overlay | None = None) -> int:
     """See `Storage.estimate_range`."""
     count = _between(store._contents, index, *encode_bounds(index, start, stop))
     return count if overlay is None else count + overlay.estimate_range(index, start, stop)
 
 
-def distinct(store: "DiskStore", index: Index, columns: int) -> int | None:
+def distinct(store: DiskRows, index: Index, columns: int) -> int | None:
     """See `Storage.distinct`. The estimator is Duj1 (Haas and Stokes, 1998), as in PostgreSQL's ANALYZE."""
     contents, count = store._contents, store.count()
     if index.is_inverted:
@@ -106,7 +104,7 @@ def distinct(store: "DiskStore", index: Index, columns: int) -> int | None:
     return _remembered(contents, (ref(index), columns), make)
 
 
-def stored_bytes(store: "DiskStore", index: Index | None = None) -> int:
+def stored_bytes(store: DiskRows, index: Index | None = None) -> int:
     """Estimate the bytes of the rows, or of the entries of an index, before compression."""
     contents = store._contents
     if index is None:

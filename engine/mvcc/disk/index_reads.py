@@ -4,22 +4,19 @@ from collections.abc import Callable, Collection, Iterator
 from heapq import merge
 from itertools import chain, compress, islice
 from operator import attrgetter, itemgetter
-from typing import TYPE_CHECKING, Any, Final
-from weakref import ref
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.disk.entry_keys import END, NULL_HIGH, encode_bounds, encode_value
 from exdbsql.engine.mvcc.disk.layouts import Columns
 from exdbsql.engine.mvcc.disk.ranges import Stretch, beyond, stretches
+from exdbsql.engine.mvcc.disk.rows import DiskRows
 from exdbsql.engine.mvcc.entries import keys_of_bucket
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.sorted_set import Bound, Resumption
 from exdbsql.engine.mvcc.storage import NEWEST, View
 from exdbsql.engine.mvcc.versions import Key
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.disk.store import DiskStore
 
 _Found = tuple[bytes, Key, Any]
 """A position in an index, a key and its row."""
@@ -38,7 +35,7 @@ def bounds_of(index: Index, value: Any) -> tuple[bytes, bytes]:
     return start, start + END
 
 
-def lookup(store: "DiskStore", index: Index, values: Collection[Any], snapshot: int = NEWEST) -> list[Key]:
+def lookup(store: DiskRows, index: Index, values: Collection[Any], snapshot: int = NEWEST) -> list[Key]:
     """See `Storage.lookup`."""
     if index.is_primary:
         return [key for key, row in zip(values, store.get_many(values, snapshot), strict=True) if row is not None]
@@ -49,7 +46,7 @@ def lookup(store: "DiskStore", index: Index, values: Collection[Any], snapshot: 
     return keys
 
 
-def may_contain(store: "DiskStore", index: Index, values: Collection[Any], snapshot: int = NEWEST) -> bool:
+def may_contain(store: DiskRows, index: Index, values: Collection[Any], snapshot: int = NEWEST) -> bool:
     """See `Storage.may_contain`."""
     contents = store._contents
     if contents.versions.latest > NEWEST:  # The stored rows are not all its own (:mod:`.successors`).
@@ -66,7 +63,7 @@ def may_contain(store: "DiskStore", index: Index, values: Collection[Any], snaps
 
 
 def seek(
-    store: "DiskStore", view: View, index: Index, value: Any, with_keys: bool, columns: Columns = None
+    store: DiskRows, view: View, index: Index, value: Any, with_keys: bool, columns: Columns = None
 ) -> Iterator[Any] | list[Any]:
     """See `Storage.seek`. Few rows come as a list, and many are read on demand."""
     overlay = view.by_table.get(store.table)
@@ -79,7 +76,7 @@ def seek(
 
 
 def read_columns(
-    store: "DiskStore",
+    store: DiskRows,
     view: View,
     index: Index,
     near: Bound,
@@ -115,7 +112,7 @@ def _items(stretch: Stretch) -> list[Any]:
 
 
 def read_range(
-    store: "DiskStore",
+    store: DiskRows,
     view: View,
     index: Index,
     near: Bound,
@@ -154,7 +151,7 @@ def _own(overlay: Overlay, index: Index, near: Bound, far: Bound, reverse: bool,
 
 
 def _committed(
-    store: "DiskStore",
+    store: DiskRows,
     view: View,
     index: Index,
     bounds: tuple[bytes, bytes],
@@ -171,7 +168,7 @@ def _committed(
 
 
 def _unwritten(
-    store: "DiskStore",
+    store: DiskRows,
     snapshot: int,
     overlay: Overlay,
     index: Index,
@@ -192,18 +189,3 @@ def _unwritten(
         if is_at_start and rest is not None:
             skips[origin] = (bounds[0], rest) if reverse else (rest, bounds[1])
         yield Stretch([*compress(entries, kept)], [*compress(keys, kept)], [*compress(rows, kept)], rest)
-
-
-class Buckets:
-    """Answers the templates of :mod:`exdbsql.engine.mvcc.table`, which read the hash part of an index."""
-
-    __slots__ = ("_index",)
-
-    def __init__(self, index: Index) -> None:
-        self._index = ref(index)
-
-    def get(self, value: Any, default: Any = None) -> Any:
-        """Return the key of the only newest row with a value, a dict of several keys, or `default`."""
-        index: Any = self._index()
-        keys = index.store.lookup(index, (value,))
-        return dict.fromkeys(keys) if len(keys) > 1 else keys[0] if keys else default

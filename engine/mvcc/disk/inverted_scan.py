@@ -1,11 +1,12 @@
 """Searches a table on disk: the newest entries first, and then the keys that have changed since the snapshot."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.disk.conflicts import find_overlapping
 from exdbsql.engine.mvcc.disk.contents import Contents
+from exdbsql.engine.mvcc.disk.rows import DiskRows
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.disk.term_search import find
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
@@ -15,15 +16,12 @@ from exdbsql.engine.mvcc.term_search import Matches
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.schema.base.preemption import give_way, yielding
 
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.disk.store import DiskStore
-
 MOST_KEYS: Final = 100_000
 """The result is a list, so a search for more rows scans the table."""
 
 
 def search(
-    store: "DiskStore", branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int
+    store: DiskRows, branches: Sequence[Branch], snapshot: int, overlay: Overlay | None, most: int
 ) -> list[Key] | None:
     """See `Storage.search`."""
     contents = store._contents.at(snapshot)

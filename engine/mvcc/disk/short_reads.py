@@ -1,27 +1,25 @@
 """The short reads (:mod:`exdbsql.engine.mvcc.shortcuts`) of a table on disk. They decline if the reader has written to it."""
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.engine.disk.range_cache import is_last
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.disk.entry_keys import encode_bounds
 from exdbsql.engine.mvcc.disk.index_reads import bounds_of
 from exdbsql.engine.mvcc.disk.ranges import read_stretch
+from exdbsql.engine.mvcc.disk.rows import DiskRows
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import TOP
 from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.versions import Row
 
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.disk.store import DiskStore
-
 _MOST_COUNTED: Final = 4096
 """A short read cannot be cancelled."""
 
 
 def read_short(
-    store: "DiskStore",
+    store: DiskRows,
     index: Index,
     prefix: Any,
     near: Bound,
@@ -39,7 +37,7 @@ def read_short(
 
 
 def read_group(
-    store: "DiskStore", index: Index, values: Row, reverse: bool, limit: int | None, snapshot: int, own: Any
+    store: DiskRows, index: Index, values: Row, reverse: bool, limit: int | None, snapshot: int, own: Any
 ) -> list[Row] | None:
     """See `Shortcuts.read_group`."""
     size = FIRST_BATCH if limit is None else limit
@@ -49,13 +47,13 @@ def read_group(
     return found if limit or found is None or len(found) < size else None
 
 
-def seek_short(store: "DiskStore", index: Index, value: Any, limit: int, snapshot: int, own: Any) -> list[Row] | None:
+def seek_short(store: DiskRows, index: Index, value: Any, limit: int, snapshot: int, own: Any) -> list[Row] | None:
     """See `Shortcuts.seek_short`."""
     return None if store.table in own else _first_rows(store, index, bounds_of(index, value), False, limit, snapshot)
 
 
 def count_short(
-    store: "DiskStore", index: Index, prefix: Any, start: Bound, stop: Bound, snapshot: int, own: Any
+    store: DiskRows, index: Index, prefix: Any, start: Bound, stop: Bound, snapshot: int, own: Any
 ) -> int | None:
     """See `Shortcuts.count_short`."""
     contents = store._contents
@@ -66,7 +64,7 @@ def count_short(
 
 
 def _first_rows(
-    store: "DiskStore", index: Index, bounds: tuple[bytes, bytes], reverse: bool, limit: int, snapshot: int
+    store: DiskRows, index: Index, bounds: tuple[bytes, bytes], reverse: bool, limit: int, snapshot: int
 ) -> list[Row] | None:
     contents = store._contents
     if store.table.changed_at > snapshot or limit < 1:

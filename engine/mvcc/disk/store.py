@@ -1,9 +1,9 @@
-"""The storage interface for a table on disk."""
+"""The storage interface for a table on disk. Its rows do not count against the memory limit."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from functools import partial
-from itertools import islice, repeat
+from itertools import islice
 from typing import Any
 
 from exdbsql.engine.disk.disk import Disk
@@ -11,7 +11,6 @@ from exdbsql.engine.mvcc.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.disk import (
-    conflicts,
     estimates,
     generations,
     index_reads,
@@ -21,57 +20,31 @@ from exdbsql.engine.mvcc.disk import (
 )
 from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild, DiskTableBuild
 from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys
+from exdbsql.engine.mvcc.disk.conflicts import among, candidates
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.dots import move_dots
 from exdbsql.engine.mvcc.disk.entry_keys import END, entry_keys
 from exdbsql.engine.mvcc.disk.generations import Generation
 from exdbsql.engine.mvcc.disk.layouts import Columns
-from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.disk.ranges import stretches
-from exdbsql.engine.mvcc.disposal import Disposal, Footprint
+from exdbsql.engine.mvcc.disk.rows import DiskRows
+from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.journal import Journal
 from exdbsql.engine.mvcc.memory import ROW_BYTES
-from exdbsql.engine.mvcc.storage import NEWEST, Inheritance, Select, Storage, Writes
+from exdbsql.engine.mvcc.storage import NEWEST, Inheritance, Select, Writes
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row, row_at
+from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.allocator import release_when_quiet
 from exdbsql.schema.errors import Error, InternalError
 
 
-class DiskStore(Storage):
-    """The rows and index entries of one table on disk. They do not count against the memory limit.
-
-    Attributes:
-        _contents: the newest generation.
-        _moved_at: the version of the move from memory, until the index entries there are freed.
-    """
-
-    __slots__ = ("_contents", "_disposal", "_moved_at", "_predecessor", "disk", "table")
-
-    disk: Disk
-
-    def __init__(self, table: TableStore, disk: Disk, contents: Contents | None = None) -> None:
-        self.table, self.disk, self._contents = table, disk, contents or Contents(table, disk)
-        self._disposal = Disposal({})
-        self._moved_at: int | None = None
-        self._predecessor: DiskStore | None = None
+class DiskStore(DiskRows):
+    """Adds scans, index reads, bulk changes and schema changes to the rows."""
 
     def beside(self, table: TableStore) -> "DiskStore":
         return DiskStore(table, self.disk)
-
-    def attach(self) -> None:
-        self._adopt_contents(self._contents)
-
-    def _adopt_contents(self, contents: Contents) -> None:
-        """Read and write these contents from now on. The call may be repeated after an interrupt."""
-        indexes = self.table.secondary_indexes()
-        for index in indexes:
-            contents.space_of(index)
-        self._contents, self.table.newest, self.table.apply = contents, contents.get, self._apply
-        for index in indexes:
-            index.bucket_of = index_reads.Buckets(index).get
 
     # Reads
 
@@ -91,21 +64,6 @@ class DiskStore(Storage):
     seek_short = short_reads.seek_short
     count_short = short_reads.count_short
 
-    def get(self, key: Key, snapshot: int) -> Row | None:
-        contents = self._contents.at(snapshot)
-        row = contents.get(key)
-        return row_at(key, contents.versions.chains.get(key), row, snapshot)
-
-    def get_many(self, keys: Collection[Key], snapshot: int = NEWEST) -> list[Any]:
-        contents = self._contents.at(snapshot)
-        rows = [item and item[1] for item in contents.items(list(map(contents.encode, keys)))]
-        if contents.versions.latest <= snapshot:
-            return rows
-        return list(map(row_at, keys, map(contents.versions.chains.get, keys), rows, repeat(snapshot)))
-
-    def rows_at(self, snapshot: int = NEWEST, writes: Writes | None = None) -> Mapping[Key, Row]:
-        return PinnedRows(self._contents.at(snapshot), snapshot, writes or {})
-
     def scan(
         self, snapshot: int, select: Select, with_keys: bool, key_of: Callable[[Any], Key], columns: Columns = None
     ) -> Iterator[list[Any]]:
@@ -121,7 +79,12 @@ class DiskStore(Storage):
                 yield keys[at : at + size], rows[at : at + size]
 
     def conflicting(self, index: ExclusionIndex, value: Any) -> Iterable[tuple[Any, Key]]:
-        return conflicts.conflicting(self._contents, index, value)
+        contents = self._contents
+        rest = candidates(contents.space_of(index), index, value)
+        while stored_keys := list(islice(rest, contents.batch_rows)):
+            stored = filter(None, contents.items(stored_keys))
+            yield from among((one for one in stored if not contents.versions.has_changed(one[0], NEWEST)), index, value)
+        yield from among(contents.unindexed_rows(), index, value)
 
     def has_bulk_change_after(self, snapshot: int) -> bool:
         return generations.has_bulk_change_after(self._contents, snapshot)
@@ -139,23 +102,8 @@ class DiskStore(Storage):
         """Integers follow tuples in the stored order."""
         return self._contents.layouts.decode_many(self._contents.rows.read(reverse=True, count=1)[1])[0]
 
-    def changed_since(self, key: Key, snapshot: int) -> bool:
-        return bool(self.changed_keys(snapshot, (key,)))
-
-    def changed_keys(self, snapshot: int, among: Collection[Key] | None = None) -> list[Key]:
-        return [] if self.table.changed_at <= snapshot else generations.changed_keys(self._contents, snapshot, among)
-
-    def count(self) -> int:
-        return self._contents.versions.count
-
     def batch_rows(self) -> int:
         return self._contents.batch_rows
-
-    def count_at(self, snapshot: int) -> int:
-        return self._contents.at(snapshot).versions.count_at(snapshot)
-
-    def version_count(self) -> int:
-        return generations.version_count(self._contents)
 
     def drop_caches(self) -> None:
         self._contents.cache.clear()
@@ -164,15 +112,6 @@ class DiskStore(Storage):
         return {self._disposal: self._contents.row_bytes}
 
     # Commits
-
-    def _apply(self, table: TableStore, version: int, writes: Writes, is_repeated: bool = False) -> int:
-        table.changed_at = version
-        table._journals.note(writes)
-        self._contents.commit(version, writes, table.secondary_indexes(), table.counts, is_repeated=is_repeated)
-        return 0
-
-    def apply_again(self, version: int, writes: Writes) -> None:
-        self._apply(self.table, version, writes, True)
 
     def _followed(self) -> Any:
         return self._contents
@@ -220,7 +159,7 @@ class DiskStore(Storage):
     ) -> Build:
         return DiskIndexBuild(self, index, source, duplicate, may_fail)
 
-    def inherit(self, old: "DiskStore", without: Collection[Key]) -> Inheritance:
+    def inherit(self, old: DiskRows, without: Collection[Key]) -> Inheritance:
         return successors.DiskTakeover(self, old, without)
 
     # Bulk changes

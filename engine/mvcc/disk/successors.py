@@ -8,21 +8,19 @@
 from collections.abc import Collection, Mapping
 from contextlib import AbstractContextManager
 from copy import copy
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.generations import Generation
 from exdbsql.engine.mvcc.disk.layouts import Item
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
+from exdbsql.engine.mvcc.disk.rows import DiskRows
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.memory import COLUMN_BYTES, ROW_BYTES
 from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.storage import AFTER_ALL, Writes
 from exdbsql.engine.mvcc.versions import Key, Row
-
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.disk.store import DiskStore
 
 
 class _Patched(Contents):
@@ -46,7 +44,7 @@ class _Patched(Contents):
 
 
 def borrow(
-    store: "DiskStore", lender: "DiskStore", snapshot: int, projection: Projection, lent: Mapping[Index, Index]
+    store: DiskRows, lender: DiskRows, snapshot: int, projection: Projection, lent: Mapping[Index, Index]
 ) -> None:
     """Let a new, read-only store show the rows of an open snapshot. `lent` has the lender's index for some of its own."""
     seen = lender._contents.at(snapshot)
@@ -63,7 +61,7 @@ def borrow(
 class DiskTakeover:
     """The :class:`~exdbsql.engine.mvcc.storage.Inheritance` of a store on disk."""
 
-    def __init__(self, store: "DiskStore", old: "DiskStore", without: Collection[Key]) -> None:
+    def __init__(self, store: DiskRows, old: DiskRows, without: Collection[Key]) -> None:
         self._store, self._predecessor = store, old
         self._omitted = {key: row for key in without if (row := old.table.newest(key)) is not None}
         self._count = old.count() - len(self._omitted)
@@ -101,7 +99,7 @@ class DiskTakeover:
         store.table.changed_at = version
 
 
-def follow(store: "DiskStore", old: "DiskStore") -> None:
+def follow(store: DiskRows, old: DiskRows) -> None:
     """See `Storage.follow`. A generation builds the entries of an index with expressions again if a reader needs them."""
     alike = {
         index: former
@@ -119,7 +117,7 @@ def follow(store: "DiskStore", old: "DiskStore") -> None:
     store._predecessor = old
 
 
-def serves(store: "DiskStore", snapshot: int, commit_lock: AbstractContextManager[Any]) -> bool:
+def serves(store: DiskRows, snapshot: int, commit_lock: AbstractContextManager[Any]) -> bool:
     """See `Storage.serves`."""
     if store._predecessor is not None:
         with commit_lock:

@@ -8,7 +8,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.batches import CACHED_ROWS
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.sorted_set import Bound
-from exdbsql.engine.mvcc.storage import Select
+from exdbsql.engine.mvcc.storage import Select, Storage
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.reads import Reads
@@ -22,16 +22,17 @@ _LAZY_SHARE: Final = 32
 
 def scan_lazily(txn: Reads, store: TableStore) -> Iterable[Row]:
     """Like `Reads.scan`, for a caller that may need only the first rows."""
+    storage = store.storage
     if reads_disk(txn, store):
         return txn.scan_in_batches(store)
-    is_cached = store.storage.has_cached_rows() and store not in txn.by_table and store.changed_at <= txn.snapshot
+    is_cached = storage.has_cached_rows() and store not in txn.by_table and store.changed_at <= txn.snapshot
     if is_cached:
         return txn.scan(store)
     txn.record_scan(store)
-    return chain.from_iterable(_batches(txn, store))
+    return chain.from_iterable(_batches(txn, store, storage))
 
 
-def _batches(txn: Reads, store: TableStore) -> Iterator[Iterable[Row]]:
+def _batches(txn: Reads, store: TableStore, storage: Storage) -> Iterator[Iterable[Row]]:
     writes = txn.by_table[store].writes if store in txn.by_table else {}
     size, given = _FIRST_BATCH, 0
     seen: dict[Key, Row | None] = {}
@@ -41,9 +42,9 @@ def _batches(txn: Reads, store: TableStore) -> Iterator[Iterable[Row]]:
         seen |= batch
         given += len(rows)
         size *= 2
-    if store.changed_at <= txn.snapshot and not store.is_on_disk:
+    if store.changed_at <= txn.snapshot and store.storage is storage:
         rest = txn.scan(store)
-        if not seen or (store.changed_at <= txn.snapshot and not store.is_on_disk):  # A move changes the order.
+        if not seen or (store.changed_at <= txn.snapshot and store.storage is storage):  # A move changes the order.
             yield islice(rest, given, None)
             return
     while size * _LAZY_SHARE < store.count() + store.version_count() and (first := store.storage.first_keys(size)):

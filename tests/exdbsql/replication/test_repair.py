@@ -10,7 +10,7 @@ import exdbsql
 from exdbsql.engine.disk import ticker
 from exdbsql.engine.disk.errors import damaged
 from exdbsql.engine.durability import disk_schedule
-from exdbsql.engine.mvcc.disk.damaged_stores import find_damage
+from exdbsql.engine.mvcc.disk.damaged_stores import uses_damaged_file
 from exdbsql.engine.placement import settings
 from waiting import eventually
 
@@ -263,7 +263,7 @@ def test_lost_distributed_rows_are_no_deletions_and_come_back(cluster, caplog, p
         cluster.flip(pattern, f"{table}{ROWS + 1 if place == 'log' else 1000}")
     cluster.start()
     if place in ("read", "dots"):
-        find_damage(cluster.database.engine.tables["d"])
+        uses_damaged_file(cluster.database.engine.tables["d"], reads_all=True)
     cluster.assert_repaired(caplog)
     lost = total - 1 - cluster.run(f"SELECT count(*) FROM {table}")
     assert lost in {"dots": [0], "log": [1], "checkpoint": range(1, 2001)}.get(place, range(1, 200))

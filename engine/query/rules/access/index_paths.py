@@ -202,9 +202,7 @@ class IndexMatch:
         rows = partial(float, lookups) if is_unique else partial(self._rows, lookups, tuple(bounds))
         used = frozenset([*(one.condition for one in prefix), *bounds])
         row_cost = unit_costs.fetched_row(self._scan, self._statistics, in_key_order=candidate.name is None)
-        if self._statistics.is_on_disk(self._scan.table):
-            each = unit_costs.DISK_FETCH * max(1.0, each / unit_costs.RANGE)
-        startup = lookups * each
+        startup = lookups * unit_costs.lookup(self._scan, self._statistics, each)
         return Path(access, frozenset(ensured), used, rows, startup, candidate, is_unique, may_be_wide, (), row_cost)
 
     def _ranges(self, access: RangeAccess) -> float:

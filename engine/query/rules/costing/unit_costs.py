@@ -43,6 +43,11 @@ def fetched_row(scan: Scan, statistics: Statistics, *, in_key_order: bool = Fals
     return DISK_ROW if in_key_order else DISK_FETCH
 
 
+def lookup(scan: Scan, statistics: Statistics, in_memory: float) -> float:
+    """The cost of starting an index read that costs `in_memory` there."""
+    return DISK_FETCH * max(1.0, in_memory / RANGE) if statistics.is_on_disk(scan.table) else in_memory
+
+
 def by_hash(left_rows: float, right: Plan, right_rows: float, right_cost: float, *, unique: bool) -> float:
     """The cost of a join by a hash table of its right side, beside those of its left one and of the rows it gives."""
     row = HASH_UNIQUE if unique else HASH_LISTS

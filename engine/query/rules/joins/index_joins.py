@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from exdbsql.engine.query.ir.plan import Join, Plan, Scan, provided_rels, used_rels
 from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.costing import unit_costs
 from exdbsql.engine.query.rules.costing.costs import cost
 from exdbsql.engine.query.rules.costing.estimates import estimate
 from exdbsql.engine.query.rules.joins.join_methods import JoinMethods
@@ -26,7 +27,7 @@ def _index_join(join: Join, statistics: Statistics) -> Join:
         right, rows, total, join.conditions, left, statistics, is_lateral=bool(used_rels(right) & left)
     )
     path = methods.lookup(join.left_rows or estimate(join.left, statistics))
-    if join.is_lazy and join.left_rows <= 1 and statistics.is_on_disk(right.table):
+    if join.is_lazy and join.left_rows <= 1 and unit_costs.scanned_row(right, statistics) > unit_costs.ROW:
         path = methods.path  # Its price counts all matches of the one left row, but only the first ones are read.
     if path is None:
         return join

@@ -38,6 +38,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.conditions.pushdown import push
+from exdbsql.engine.query.rules.costing import unit_costs
 from exdbsql.engine.query.rules.costing.costs import cost
 from exdbsql.engine.query.rules.costing.estimates import estimate, relations_of, rows_wanted, share_of
 from exdbsql.engine.query.rules.joins.join_graph import JoinGraph, Relation, inputs_in_tree
@@ -120,7 +121,7 @@ def ordered(
             return None
         if fraction < 1.0 or tree.leader.members != leaf.members:
             tree = search.led_by(leaf, fraction)
-    elif wanted is not None and (leaf := _recursion_beside_disk(search, statistics)):
+    elif wanted is not None and (leaf := _recursion_beside_costly_scan(search, statistics)):
         tree = search.led_by(leaf, fraction)
     elif fraction < 1.0:
         tree = min(tree, *(search.led_by(one, fraction) for one in search.leaders()), key=attrgetter("cost"))
@@ -146,10 +147,12 @@ def _searched(stream: Plan, statistics: Statistics) -> _Searched:
     return known[id(stream)][1]
 
 
-def _recursion_beside_disk(search: JoinSearch, statistics: Statistics) -> Tree | None:
-    """A recursive query may rely on a LIMIT for its end. The high cost of rows on disk must not make it an inner side."""
+def _recursion_beside_costly_scan(search: JoinSearch, statistics: Statistics) -> Tree | None:
+    """A recursive query may rely on a LIMIT for its end. The high cost of a scan must not make it an inner side."""
     plans = [(leaf, leaf.plan()) for leaf in search.leaders()]
-    if not any(isinstance(plan, Scan) and statistics.is_on_disk(plan.table) for _, plan in plans):
+    if not any(
+        isinstance(plan, Scan) and unit_costs.scanned_row(plan, statistics) > unit_costs.ROW for _, plan in plans
+    ):
         return None
     tables = ((leaf, node) for leaf, plan in plans for node in walk(plan) if isinstance(node, CteScan))
     return next((leaf for leaf, table in tables if isinstance(table.definition, Recursive)), None)
