@@ -1,8 +1,10 @@
 """The contract of a store. It uses only the storage interface, and compares each read with a dict per version."""
 
 from contextlib import nullcontext
+from itertools import chain
 from operator import itemgetter
 from random import Random
+from weakref import ref
 
 import pytest
 
@@ -12,6 +14,7 @@ from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import ALL_GROUPS
 from exdbsql.engine.mvcc.inverted_index import with_companions
@@ -214,6 +217,48 @@ def test_batches_ignore_the_commits_between_them(history, store, count):
     assert sorted(sum(pairs, first[1])) == expected
     assert sorted(pair for batch in batches for pair in zip(*batch, strict=True)) == expected
     assert max(len(keys) for keys, _ in batches) <= 100
+
+
+def move(store, version):
+    (MoveToMemory(store) if store.is_on_disk else MoveToDisk(store, DISK)).finish(version)
+
+
+@pytest.mark.parametrize("kind", [History, DiskHistory])
+def test_reads_that_have_begun_continue_after_a_move(kind):
+    history = kind(MemoryStore)
+    store, view, rows = history.store, View(), history.rows[2]
+    view.snapshot, view.by_table, old, index = 2, {}, store.storage, store.indexes["by_a"]
+    reads = [chain.from_iterable(store.scan(2, list, False, key_of)), iter(store.seek(view, index, 0, False))]
+    firsts = list(map(next, reads))
+    ranged, rest = store.read_range(view, index, None, None, False, False, 5, False)
+    move(store, 3)
+    history.commit(history.writes(200))
+    store.storage.prune(2)
+    assert not isinstance(store.storage, type(old)) and type(store) is TableStore
+    scanned, sought = (sorted([first, *read]) for first, read in zip(firsts, reads, strict=True))
+    assert scanned == sorted(rows.values())
+    assert sought == [row for row in scanned if row[1] == 0]
+    ranged += store.read_range(view, index, rest, None, False, False, len(KEYS), True)[0]
+    assert sorted(ranged) == [row for row in scanned if row[1] is not None]
+    assert old.get_many(KEYS, 2) == list(map(rows.get, KEYS))
+
+
+@pytest.mark.parametrize(("kind", "target"), [(History, DiskStore), (DiskHistory, MemoryStore)])
+def test_an_interrupted_switch_leaves_the_table_in_one_store(kind, target, monkeypatch):
+    def interrupt(_):
+        patch.undo()
+        raise KeyboardInterrupt
+
+    history = kind(MemoryStore)
+    store, old = history.store, ref(history.store.storage)
+    with monkeypatch.context() as patch:
+        patch.setattr(target, "attach", interrupt)
+        with pytest.raises(KeyboardInterrupt):
+            move(store, 3)
+    history.commit(history.writes(5))
+    assert type(store.storage) is target and old() is None
+    assert list(map(store.newest, KEYS)) == store.get_many(KEYS) == list(map(history.rows[-1].get, KEYS))
+    store.check()
 
 
 def test_changes_are_known_until_they_are_pruned(history, store):

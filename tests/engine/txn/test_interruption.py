@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc import entries, grouped_entries, memory_store, sorted_set
+from exdbsql.engine.mvcc import entries, grouped_entries, memory_dots, memory_rows, memory_store, sorted_set
 from exdbsql.engine.mvcc import index as index_module
 from exdbsql.engine.mvcc import table as table_module
 from exdbsql.engine.mvcc import version_vectors as dots_module
@@ -24,7 +24,17 @@ create table r (id integer primary key, tag text);
 """
 FILES = {
     module.__file__
-    for module in (table_module, memory_store, index_module, entries, grouped_entries, sorted_set, dots_module)
+    for module in (
+        table_module,
+        memory_store,
+        memory_rows,
+        memory_dots,
+        index_module,
+        entries,
+        grouped_entries,
+        sorted_set,
+        dots_module,
+    )
 } | {"<generated>"}
 
 
