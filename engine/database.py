@@ -11,6 +11,7 @@ from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, note
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
+from exdbsql.engine.ddl.rehearsal import rehearsed_locally
 from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.mvcc.gc_tuning import BULK
@@ -24,7 +25,6 @@ from exdbsql.engine.txn.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.disk_faults import require_room
 from exdbsql.engine.txn.index_keys import CostlyKeys
-from exdbsql.engine.txn.large.publication import preparing
 from exdbsql.engine.txn.moved_rows import with_guessed_origins
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
@@ -107,7 +107,7 @@ class Database(EngineState):
         """
         if transaction.has_spilled:
             transaction.has_spilled = False
-            with preparing(self, commits.changes_of(transaction)):
+            with rehearsed_locally(self, transaction):
                 self.commit_locally(transaction)
             return
         if self.redo is not None or self.disk.is_open:
@@ -243,7 +243,8 @@ class Database(EngineState):
             check_pending(self.pending_reads.values(), changes, prepared.local_reads, prepared)
         commits.check_commit(changes, transaction, prepared, self.links, self.code, self.head[0])
         self.check_growth(changes, transaction.bytes_bound)
-        if transaction.position < self.certification.summary.closed_at:  # R3: these checks are exact, a summary is not
+        # R3: these checks are exact, a summary is not. They also spare a large commit their repetition.
+        if transaction.position < self.certification.summary.closed_at or transaction.has_spilled:
             prepared.write_set.snapshot_position = self.head[1]
         if self.expects_staged():
             for table in prepared.write_set.tables:

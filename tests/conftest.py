@@ -16,7 +16,7 @@ from hypothesis import settings
 import exdbsql  # noqa: F401 - before the folder of that name beside this file can be taken for it
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.disk.scrub import Scrub
-from exdbsql.engine.mvcc.disk import old_snapshots
+from exdbsql.engine.mvcc.disk import old_snapshots, staged_batch
 from exdbsql.engine.placement import settings as storage_settings
 from exdbsql.engine.txn.large import spilling
 
@@ -54,7 +54,7 @@ if IS_ON_DISK := os.environ.get("EXDBSQL_TEST_STORAGE") == "disk":
     tiny_batches.use()
 if spill_bytes := os.environ.get("EXDBSQL_TEST_SPILL_BYTES"):
     storage_settings.DEFAULT = dataclasses.replace(storage_settings.DEFAULT, spill=int(spill_bytes))
-    spilling.UNMEASURED_ROWS = 0
+    spilling.UNMEASURED_ROWS = staged_batch.FEW_ROWS = 0
 
 # tracemalloc counts all threads, so a measurement would include the buffers of any scrub that is due.
 _scrub_step = Scrub.step

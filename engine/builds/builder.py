@@ -11,8 +11,9 @@ the outcome never depends on a rehearsal (R2).
 The commit lock is acquired before the lock of a `Builds` object.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import AbstractContextManager, closing
+from itertools import accumulate
 from time import thread_time
 from typing import Any, Final, cast
 
@@ -112,13 +113,18 @@ class Builds:
 
 
 class Builder:
-    """Builds at once, from sources that cannot change meanwhile. `reported` receives the progress."""
+    """Builds at once, from sources that cannot change meanwhile. `reported` receives the progress.
+
+    Attributes:
+        built: the build of each index that it has filled.
+    """
 
     is_final = True
     """Whether its results are those of the current rows."""
 
     def __init__(self, reported: Builds | None = None) -> None:
         self._reported = reported
+        self.built: dict[Index, Build] = {}
         self._sources: dict[TableStore, Source] = {}
 
     def fill_table(self, store: TableStore, source: Source, conversion: Conversion, recipe: object) -> None:
@@ -150,9 +156,11 @@ class Builder:
         """
         source: Source = self._sources.get(index.store, index.store)
         recipe, subject = (index.is_primary, recipe), f"building index {index.name}"
-        self._finished(
+        build = self._finished(
             lambda: index.store.storage.build_index(index, source, duplicate, may_fail), recipe, subject
-        ).hand_over(index)
+        )
+        self.built[index] = build
+        build.hand_over(index)
 
     def _finished(self, make: Callable[[], Build], recipe: object, subject: str) -> Build:
         """Return the finished result of `make`, or an equivalent build. `make` runs while no table can move."""
@@ -214,6 +222,9 @@ class Rehearsal(Builder):
         commit_lock: of the database.
         between_steps: called after each step.
         pacing: pauses first passes. Later ones must outrun the writers.
+
+    Attributes:
+        follow_others: lets work other than builds catch up.
     """
 
     is_final = False
@@ -229,6 +240,21 @@ class Rehearsal(Builder):
         self._builds, self._commit_lock, self._between_steps = builds, commit_lock, between_steps
         self._pacing = pacing
         self._used: list[_Kept] = []
+        self.follow_others: Callable[[], None] = lambda: None
+
+    @in_own_context
+    def run(self, subject: str, total: int, steps: Iterable[int]) -> None:
+        """Take the steps of work other than a build. Each yields its number of rows."""
+        for done in accumulate(steps):
+            self._check_open()
+            self._after_step(subject, min(done, total), total, True)
+
+    def _after_step(self, subject: str, done: int, total: int, pauses: bool) -> None:
+        self._builds.progress = subject, done, total
+        give_way()
+        self._between_steps()
+        if self._pacing is not None and pauses:
+            self._pacing.pause()
 
     def catch_up(self) -> None:
         """Apply the latest changes to the builds of this rehearsal, until few are left."""
@@ -236,6 +262,7 @@ class Rehearsal(Builder):
             began = thread_time()
             for kept in self._used:
                 self._run_pass(kept)
+            self.follow_others()
             if thread_time() - began < CAUGHT_UP_S:
                 return
 
@@ -271,11 +298,7 @@ class Rehearsal(Builder):
                 self._check_open()
                 if kept.build.is_lost or not kept.step():
                     return
-            builds.progress = kept.subject, kept.build.done, kept.build.total
-            give_way()
-            self._between_steps()
-            if self._pacing is not None and kept not in self._used:
-                self._pacing.pause()
+            self._after_step(kept.subject, kept.build.done, kept.build.total, kept not in self._used)
 
     def _check_open(self) -> None:
         if self._builds.is_closed:

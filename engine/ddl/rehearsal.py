@@ -1,24 +1,36 @@
-"""Builds the tables and indexes of a schema change before its commit, outside the commit lock (R15)."""
+"""Builds the tables, indexes and staged batches of a commit ahead, outside the commit lock (R15)."""
 
 from collections.abc import Collection, Iterator, Mapping
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
 from typing import Final
 
-from exdbsql.engine.builds.builder import Builder, Builds, Completion
+from exdbsql.engine.builds.builder import Builder, Builds, Completion, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
-from exdbsql.engine.ddl.stores import altered_store, has_new_index_keys
+from exdbsql.engine.ddl.definitions import SchemaChange
+from exdbsql.engine.ddl.resolution import resolve
+from exdbsql.engine.ddl.stores import altered_store, has_new_index_keys, indexes_for, new_store
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.engine.txn.commits import Changes
+from exdbsql.engine.txn.commits import Changes, changes_of
+from exdbsql.engine.txn.foreign_keys import NO_LINKS
 from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
+from exdbsql.engine.txn.large.early_checks import Known, check_ahead
+from exdbsql.engine.txn.large.publication import move_tables, run_cancellable, stage_writes
 from exdbsql.engine.txn.rebuilds import unique_definitions
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.waivers import waivers_of
+from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED
@@ -58,16 +70,100 @@ def finish_conversion(database: EngineState, store: TableStore) -> None:
 @in_own_context
 def rehearse(
     database: EngineState,
+    resolved: ResolvedDdl | None,
+    written: Mapping[int, Writes],
+    rehearsal: Rehearsal,
+    source: Transaction | WriteSet,
+) -> None:
+    """Do the long work of a commit. Only its origin has the transaction as its `source`.
+
+    Raises:
+        ConflictError: other DDL has changed one of its tables.
+        IntegrityError, DataError: as `prepare_schema_change`.
+    """
+    transaction = source if isinstance(source, Transaction) else None
+    outline = write_set_of(changes_of(source), 0) if isinstance(source, Transaction) else source
+    move_tables(database, written)
+    with database.commit_lock:
+        tables = SchemaChange(database.dictionary, database.tables_by_id.copy(), [], links=database.links)
+        known = Known(outline.waivers, database.head[0]) if transaction is None else _known_of(database, transaction)
+    before = tables.made
+    if resolved is not None:
+        _alter_tables(database, tables, resolved, written, rehearsal, transaction is not None)
+        if any(type(writes) is SpilledWrites for writes in written.values()):
+            _complete_tables(database, tables, before)
+    changes = {}
+    for table in outline.tables:
+        if table.table_id in written and (store := tables.stores.get(tables.ids.get(table.table_id, table.table_id))):
+            if store.shape != table.shape:
+                raise constraints.missing_table_conflict(store.name)
+            changes[store] = written[table.table_id]
+    if transaction is not None:
+        changes.update(change for change in changes_of(transaction) if change[0].definition.is_temporary)
+    for store, writes in changes.items():
+        if type(writes) is SpilledWrites:
+            kept = tables.indexes.get(store, {}).values()
+            stage_writes(store, writes, dict.fromkeys((*store.secondary_indexes(), *kept)), rehearsal)
+    check_ahead(database, tables.links, changes, known, rehearsal)
+
+
+def _known_of(database: EngineState, transaction: Transaction) -> Known:
+    snapshot = transaction.snapshot
+    is_checked = transaction.has_one_snapshot and transaction.catalog is None and not transaction.began_during_ddl
+    passed_at = snapshot if is_checked and not database.code.has_deferrable else -1
+    return Known(waivers_of(transaction), database.head[0], snapshot, passed_at)
+
+
+def rehearse_transaction(database: EngineState, transaction: Transaction, rehearsal: Rehearsal) -> None:
+    """Call `rehearse` on the origin, and catch up with the commits since."""
+    catalog = transaction.catalog
+    resolved = None if catalog is None else resolve(database, transaction, catalog)
+    rehearse(database, resolved, written_by(transaction), rehearsal, transaction)
+    rehearsal.catch_up()
+
+
+def written_by(transaction: Transaction) -> dict[int, Writes]:
+    """Return the writes to all but temporary tables, by table id."""
+    return {store.definition.id: rows for store, rows in changes_of(transaction) if not store.definition.is_temporary}
+
+
+@contextmanager
+def rehearsed_locally(database: EngineState, transaction: Transaction) -> Iterator[None]:
+    """Log and rehearse the spilled writes of the commit in the block, which does not use the replicated log."""
+    changes, rehearsal = changes_of(transaction), transaction.rehearsal()
+    spilled = [writes for _, writes in changes if type(writes) is SpilledWrites]
+
+    def work() -> None:
+        # A TRUNCATE of a few wide rows can spill too.
+        if any(one.row_count if type(one) is SpilledWrites else any(one.values()) for _, one in changes):
+            database.disk.require_room(sum(writes.size for writes in spilled))
+        if database.redo is not None:
+            run = partial(rehearsal.run, "logging rows", sum(map(len, spilled)))
+            stack.enter_context(database.redo.parts_ahead(changes, database.commit_lock, run))
+        with suppress(ConflictError):  # the commit follows other DDL first, and then decides
+            rehearse_transaction(database, transaction, rehearsal)
+
+    with closing(transaction.own_builds()), ExitStack() as stack:
+        for writes in spilled:
+            stack.callback(writes.drop_derived)
+        run_cancellable(transaction, work)
+        yield
+
+
+def _alter_tables(
+    database: EngineState,
+    tables: SchemaChange,
     resolved: ResolvedDdl,
     written: Mapping[int, Collection[Key]],
     builder: Builder,
-    *,
-    is_origin: bool = True,
+    is_origin: bool,
 ) -> None:
-    """Ask `builder` for all that `prepare_schema_change` will need. It raises the same errors."""
-    with database.commit_lock:
-        dictionary, stores = database.dictionary, database.tables_by_id
-    made = apply_delta(dictionary, resolved.delta).dictionary
+    """Ask `builder` for all that `prepare_schema_change` will need, and put the results into `tables`."""
+    dictionary, stores = tables.made, tables.stores
+    applied = apply_delta(dictionary, resolved.delta)
+    made = tables.made = applied.dictionary
+    changed = {table.id for pair in changed_tables(dictionary, made) for table in pair if table is not None}
+    tables.ids, tables.touched = applied.ids, sorted(changed.union(change.table_id for change in resolved.tables))
 
     def verifies(old: TableStore, made: Dictionary, change: TableChange) -> bool:
         if database.in_cluster and not database.sends_keys:
@@ -79,7 +175,21 @@ def rehearse(
         if old is not None and table is not None:
             if not change.is_emptied:
                 finish_conversion(database, old)
-            altered_store(database, old, dictionary, table, made, change, written.get(table.id, ()), builder, verifies)
+            keys = written.get(table.id, ())
+            store, indexes = altered_store(database, old, dictionary, table, made, change, keys, builder, verifies)
+            stores[table.id], tables.indexes[store] = store, indexes
+
+
+def _complete_tables(database: EngineState, tables: SchemaChange, before: Dictionary) -> None:
+    """Add the created tables and the foreign keys."""
+    for table in filter(None, map(tables.made.table_by_id, tables.touched)):
+        if table.id not in tables.stores:
+            store = tables.stores[table.id] = new_store(database, table)
+            tables.indexes[store] = indexes_for(store, table, tables.made)
+    with database.commit_lock:
+        tables.links = NO_LINKS
+        if database.dictionary is before:  # Otherwise the commit checks them itself.
+            tables.link(database)
 
 
 @in_own_context

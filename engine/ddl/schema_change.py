@@ -136,7 +136,7 @@ def check_references(
     relied_on = [
         (one, change.table_id)
         for change in resolved.tables
-        for one in _relied_on(database, schema_change, change, written)
+        for one in _relied_on(database, schema_change, change, written, has_changed)
     ]
     relied_on += [(one, 0) for one, _, _ in shrunk_references(database.links, schema_change.links)]
     for reference, table_id in relied_on:
@@ -161,7 +161,11 @@ def _former_orphans(database: SchemaOwner, reference: Reference) -> Iterator[obj
 
 
 def _relied_on(
-    database: SchemaOwner, schema_change: SchemaChange, change: TableChange, written: Written
+    database: SchemaOwner,
+    schema_change: SchemaChange,
+    change: TableChange,
+    written: Written,
+    has_changed: Callable[[int], bool],
 ) -> Iterator[Reference]:
     """The new foreign keys of a table, and those to it if it loses values that the write set does not show."""
     old, store = database.tables_by_id[change.table_id], schema_change.stores[change.table_id]
@@ -169,8 +173,13 @@ def _relied_on(
         yield from (one for one in schema_change.links.outgoing.get(store, ()) if one.key.is_valid)
     mapping = change.mapping
     keys = former_keys(old.definition, store.definition, written.get(change.table_id, ()))
-    is_replaced = mapping is not None and any(old.newest(key) is not None for key in keys)
-    for reference in schema_change.links.incoming.get(store, ()):
+    doubtful = [
+        one
+        for one in schema_change.links.incoming.get(store, ())
+        if one.key.deferrable or any(has_changed(table.definition.id) for table in (one.child, *one.parent_stores))
+    ]
+    is_replaced = doubtful and mapping is not None and any(old.newest(key) is not None for key in keys)
+    for reference in doubtful:
         is_computed = mapping is not None and any(mapping.sources[at].is_computed for at in reference.parent_positions)
         if (
             change.is_emptied

@@ -217,11 +217,13 @@ class Disk:
             usage.unchecked_bytes = 0
         usage.size += not usage.size  # a renewal that begins during the first write must copy the space
         size, deletions = self.rocks.write(usage.start, pairs)
-        usage.keys += len(pairs) - deletions
-        usage.deletions += deletions
-        usage.size += size
         usage.unchecked_bytes += size
-        self.work_s += _WRITE_S + len(pairs) * _KEY_S + size * _BYTE_S
+        self.count_written(number, len(pairs) - deletions, size, deletions)
+
+    def count_written(self, number: int, keys: int, size: int, deletions: int) -> None:
+        """Count the values, bytes and deletions that a key space receives."""
+        self._usage[number].add(keys, size, deletions)
+        self.work_s += _WRITE_S + (keys + deletions) * _KEY_S + size * _BYTE_S
 
     def lasting_cursor(self, start: bytes, stop: bytes) -> Cursor:
         """Return a cursor that `close` closes."""

@@ -35,6 +35,12 @@ class Usage:
     is_dropped: bool = False
     unchecked_bytes: int = 0
 
+    def add(self, keys: int, size: int, deletions: int) -> None:
+        """Count written values, bytes and deletions."""
+        self.keys += keys
+        self.size += size
+        self.deletions += deletions
+
     def _overlapping(self, files: Sequence[TableFile]) -> list[TableFile]:
         return [file for file in files if file.first_key < self.stop and file.last_key >= self.start]
 

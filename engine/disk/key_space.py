@@ -147,6 +147,11 @@ class KeySpace:
                 self.disk.ranges.evict(self.number)
                 raise
 
+    def forget_ranges(self) -> None:
+        """Drop the cached ranges, after a change that `write` has not made."""
+        with self._claim.lock:
+            self.disk.ranges.evict(self.number)
+
     def pinned(self) -> "KeySpace":
         """Return a frozen handle of the present state."""
         copy = KeySpace(self.disk, self.number, self._claim)

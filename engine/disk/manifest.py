@@ -3,10 +3,15 @@
 The manifest is one record of RocksDB's log format, with one version edit. It serves only temporary, read-only views.
 """
 
+import json
+import os
 import struct
-from collections.abc import Iterable
+import zlib
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Final
+
+from exdbsql.schema.base.disk_sync import sync_folder
 
 _NAME: Final = "MANIFEST-000001"
 _LOG_NUMBER, _NEXT_FILE, _LAST_SEQUENCE, _NEW_FILE = 2, 3, 4, 100
@@ -18,13 +23,37 @@ _FRAGMENT_BYTES: Final = 32768 - 7
 _FRAGMENT_TYPES: Final = {(True, True): 1, (True, False): 2, (False, False): 3, (False, True): 4}
 """By whether the fragment is the first and the last of its record."""
 
+Listed = tuple[str, int, bytes, bytes, int]
+"""A file's name, size, first key, last key and sequence number, which is 0 if its keys have their own."""
 
-def write_manifest(folder: Path, files: Iterable[tuple[str, int, bytes, bytes]]) -> None:
-    """Put files into level 0, oldest first. Each is given by its name, size, first key and last key."""
+SEQUENCES: Final = "SEQUENCES"
+"""Only the manifest tells the age of an ingested file. A saved copy repeats it in this file, which only a salvage reads."""
+
+
+def write_sequences(folder: Path, sequences: Mapping[str, int]) -> None:
+    """Write and sync `SEQUENCES`, if any file has a number."""
+    if known := {name: number for name, number in sequences.items() if number}:
+        with (folder / SEQUENCES).open("wb") as file:
+            file.write(zlib.compress(json.dumps(known).encode()))  # for its checksum
+            file.flush()
+            os.fsync(file)
+        sync_folder(folder)
+
+
+def read_sequences(folder: Path) -> dict[str, int] | None:
+    """The inverse of `write_sequences`. Return None if the file is damaged."""
+    try:
+        return dict(json.loads(zlib.decompress((folder / SEQUENCES).read_bytes())))
+    except (OSError, zlib.error) as problem:
+        return {} if isinstance(problem, FileNotFoundError) else None
+
+
+def write_manifest(folder: Path, files: Iterable[Listed]) -> None:
+    """Put files into level 0. Only a cursor reads them in the right order."""
     edit = _varints(_LOG_NUMBER, 0, _NEXT_FILE, _HIGHEST, _LAST_SEQUENCE, _HIGHEST)
-    for age, (name, size, first_key, last_key) in enumerate(files, 1):
+    for name, size, first_key, last_key, sequence in files:
         edit += _varints(_NEW_FILE, 0, int(Path(name).stem), size)
-        edit += _internal_key(first_key, _HIGHEST) + _internal_key(last_key, 0) + _varints(age, age)
+        edit += _internal_key(first_key, _HIGHEST) + _internal_key(last_key, 0) + _varints(sequence, sequence)
     with (folder / _NAME).open("wb") as file:
         for at in range(0, len(edit), _FRAGMENT_BYTES):
             end = at + _FRAGMENT_BYTES

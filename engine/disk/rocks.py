@@ -6,6 +6,7 @@
 """
 
 import os
+import re
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager, suppress
@@ -20,7 +21,7 @@ from exdbsql.engine.disk import forks
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.disk.damage import DamagedFiles, table_file_in
 from exdbsql.engine.disk.errors import DiskError, disk_error, is_damage
-from exdbsql.engine.disk.manifest import write_manifest
+from exdbsql.engine.disk.manifest import Listed, write_manifest, write_sequences
 from exdbsql.engine.disk.saved_files import TABLE_FILE, link_file, restore_files
 from exdbsql.engine.disk.write_buffers import WriteBuffers
 from exdbsql.schema.base.locks import new_lock, new_reentrant_lock
@@ -59,6 +60,8 @@ avoid_flush_during_shutdown=true
 [CFOptions "default"]
 """
 """These leave all waits for a flush to :mod:`.write_buffers`. The binding can read one of them only from a file."""
+_LISTED_FILE: Final = re.compile(r"^ (\d+):\d+\[(\d+) \.\. (\d+)\]", re.MULTILINE)
+"""A file's number and its range of sequence numbers, which the binding does not list."""
 _DELAY_S: Final = 0.002
 LONGEST_DELAY_S: Final = 60.0
 """Applies only after a failed flush or compaction, when the delay may never end."""
@@ -224,12 +227,11 @@ class Rocks:
     def view(self, start: bytes, stop: bytes, includes: Callable[[str], bool]) -> Iterator[Cursor]:
         """Open some of the current files again, by name, and yield a cursor. It shares no cache with the database."""
         with _call(TemporaryDirectory, "", "view-", self.folder, True) as folder:
-            files = _call(self._link_files, Path(folder), start, stop, includes)
-            _call(write_manifest, Path(folder), [file[:4] for file in reversed(files)])
+            _call(write_manifest, Path(folder), _call(self._link_files, Path(folder), start, stop, includes))
             with closing(Cursor(_read_only(Path(folder)), start, stop, self.error)) as cursor:
                 yield cursor
 
-    def _link_files(self, folder: Path, start: bytes, stop: bytes, includes: Callable[[str], bool]) -> list[TableFile]:
+    def _link_files(self, folder: Path, start: bytes, stop: bytes, includes: Callable[[str], bool]) -> list[Listed]:
         while True:
             files = [f for f in self.files() if f.first_key < stop and f.last_key >= start and includes(f.name)]
             for file in files:
@@ -237,8 +239,9 @@ class Rocks:
                 with suppress(FileNotFoundError):  # if it is still current, the cursor reports it
                     if not (target.exists() or link_file(source, target, source.is_symlink())):
                         shutil.copyfile(source, target)
-            if {file.name for file in files} <= {file.name for file in self.files()}:
-                return files
+            sequences = _sequences(self._database)
+            if {file.name for file in files} <= sequences.keys():
+                return [(*file[:4], sequences[file.name]) for file in reversed(files)]
 
     def error(self, problem: Exception, key: bytes = b"") -> Exception:
         """Return the error to raise for a failure of RocksDB, and report damage. `key` is what was being read."""
@@ -326,6 +329,19 @@ class Rocks:
         self._delayed_since = 0.0
         return True
 
+    def ingest(self, paths: list[Path]) -> bool:
+        """Move results of `file_writer` into the database. Return False if that fails, or if a copy lacks them now."""
+        options = rocksdict.IngestExternalFileOptions()
+        options.set_move_files(True)
+        options.set_allow_blocking_flush(False)  # That wait would hold the GIL, and never end if the flush fails.
+        try:
+            with self._saving:
+                self.flush()
+                _call(self._database.ingest_external_file, list(map(str, paths)), options)
+        except DiskError:
+            return False
+        return self.after_write is None
+
     def compact(self, start: bytes, stop: bytes) -> None:
         """Rewrite the files of a range without their deleted keys."""
         options = rocksdict.CompactOptions()
@@ -341,8 +357,9 @@ class Rocks:
         with self._saving:  # RocksDB would wait for the flush of a later write, and hold the GIL meanwhile.
             self.flush()
             _call(rocksdict.Checkpoint(self._database).create_checkpoint, str(folder))
-        if not _has_sound_manifest(folder):
+        if (sequences := _listed_in(folder)) is None:
             raise self.error(Exception(f"Corruption: the manifest in {self.folder} does not list the current files"))
+        _call(write_sequences, folder, sequences)
 
     def files(self) -> list[TableFile]:
         """Return the current table files."""
@@ -362,12 +379,19 @@ class Rocks:
         self.is_running = False
 
 
+def file_writer(path: Path) -> Any:
+    """Create a table file outside the database. It takes assignments and deletions in the order of their keys."""
+    writer = rocksdict.SstFileWriter(_options(_VIEW_BYTES))
+    _call(writer.open, str(path))
+    return writer
+
+
 @contextmanager
 def file_cursor(path: Path, size: int, scratch: Path) -> Iterator[Cursor]:
     """Yield a cursor for one table file, with a cache of its own. A temporary folder is made in `scratch`."""
     with TemporaryDirectory("", "view-", scratch, True) as folder:
         restore_files(path.parent, [(path.name, size, 0)], Path(folder), True)
-        write_manifest(Path(folder), [(path.name, size, b"", BEYOND_KEYS)])
+        write_manifest(Path(folder), [(path.name, size, b"", BEYOND_KEYS, 0)])
 
         def error(problem: Exception, key: bytes) -> Exception:
             return disk_error(Exception(str(problem).replace(folder, str(path.parent))))
@@ -384,15 +408,21 @@ def _read_only(folder: Path, memory_bytes: int = _VIEW_BYTES) -> Any:
     return _call(rocksdict.Rdict, str(folder), options, None, rocksdict.AccessType.read_only())
 
 
-def _has_sound_manifest(copy: Path) -> bool:
-    """RocksDB copies its manifest unchecked. A damaged one would not open, or would give an earlier state."""
+def _sequences(database: Any) -> dict[str, int]:
+    """Return the sequence number of each file (`Listed`)."""
+    files = _LISTED_FILE.findall(_call(database.property_value, "rocksdb.sstables"))
+    return {f"{number:0>6}{TABLE_FILE}": int(last) if first == last else 0 for number, first, last in files}
+
+
+def _listed_in(copy: Path) -> dict[str, int] | None:
+    """Return `_sequences`, or None for a damaged manifest. RocksDB copies that unchecked, and it may give an earlier state."""
     try:
-        listed = {Path(file["name"]).name for file in _call(_read_only(copy).live_files)}
+        listed = _sequences(_read_only(copy))
     except DiskError as error:
         if is_damage(error):
-            return False
+            return None
         raise
-    return listed == {name for name in _call(os.listdir, copy) if name.endswith(TABLE_FILE)}
+    return listed if listed.keys() == {name for name in _call(os.listdir, copy) if name.endswith(TABLE_FILE)} else None
 
 
 def _values(file: dict[str, int]) -> int | None:

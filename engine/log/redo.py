@@ -27,7 +27,7 @@ change is SPILLED. A lineage may follow either counter.
 Temporary tables are not logged. On a cluster node, replicated tables are stored by the replicated log instead.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
@@ -127,17 +127,24 @@ class Redo:
         return bool(self._ahead)
 
     @contextmanager
-    def parts_ahead(self, changes: LoggedChanges, commit_lock: AbstractContextManager[Any]) -> Iterator[None]:
-        """Log the parts of spilled writes for the commit in the block. The caller holds no lock."""
+    def parts_ahead(
+        self, changes: LoggedChanges, lock: AbstractContextManager[Any], run: Callable[[Iterator[int]], object] = sum
+    ) -> Iterator[None]:
+        """Log the parts of spilled writes for the commit in the block. `run` takes the steps, which take the `lock`."""
         spilled = spilled_of(self._database, [change for change in changes if self.keeps(change[0])])
-        try:
+
+        def steps() -> Iterator[int]:
             for number, writes in spilled.items():
                 self._ahead[number] = self.segment
                 for count, record in enumerate(part_records(self._database.head[1], number, writes), 1):
-                    with commit_lock:
+                    with lock:
                         self._log.append(record)
                     if not count % _UNSYNCED_PARTS:
                         self._log.sync()
+                    yield writes.row_count * len(record) // (writes.size + len(record))
+
+        try:
+            run(steps())
             yield
         finally:
             for number in spilled:

@@ -70,6 +70,7 @@ class ComputedIndex(Index):
     Attributes:
         bound: the planner's cache of its bound expressions.
         compile: compiles its definition again, with the overrides that are active then.
+        recipe: equal for indexes that give all rows the same entries.
         variants: the state that :class:`~exdbsql.engine.txn.certification.IndexRules` keep for it.
         inputs: the positions of the columns on which a value may depend.
         is_constraint: whether it is unique or belongs to an EXCLUDE constraint.
@@ -91,6 +92,7 @@ class ComputedIndex(Index):
         "is_reviewed",
         "known",
         "may_read_zones",
+        "recipe",
         "variants",
         "warnings",
     )
@@ -131,6 +133,7 @@ class ComputedIndex(Index):
         self.bound: dict[bool, Any] = {}
         self.finds_all = False
         self.compile = compile
+        self.recipe: object = definition, table.columns
         self.variants: dict[object, Any] = {}
 
     def is_null(self, value: Any) -> bool:

@@ -339,7 +339,8 @@ def _write_conflict(
         is_changed = history.may_have_changed(store, position, len(rows))
         conflict = _lost_against(store, rows, position) if is_changed else None
         return conflict or history.unlisted_conflict(store, rows, position, table.new_keys, has_ddl=has_ddl)
-    changed = (key for key, mark in store.touched.items() if mark[0] > position and key != REWRITTEN)
+    marks = store.touched.items() if history.has_changed(table.table_id, position) else ()
+    changed = (key for key, mark in marks if mark[0] > position and key != REWRITTEN)
     conflict = _lost_against(store, {key: None for key in changed if key in rows}, position)
     if conflict is None and any(map(staged.key_range.overlaps, history.unlisted_since(table.table_id, position))):
         return history.unlisted_conflict(store, rows, position, has_ddl=has_ddl)

@@ -222,6 +222,8 @@ def check_references(
 
 def check_first_committer(store: TableStore, writes: Mapping[Key, Row | None], snapshot: int) -> None:
     """Raise ConflictError if another commit after `snapshot` changed one of the keys."""
+    if type(writes) is SpilledWrites and writes.is_proven(snapshot):
+        return
     if changed := changed_among(store, snapshot, writes):
         raise constraints.write_conflict(store, changed[0], store.winner_of(changed[0]))
 

@@ -278,6 +278,8 @@ def index_violation(
     store: TableStore, index: Index, writes: Mapping[Key, Row | None], part: Mapping[Key, Row | None] | None = None
 ) -> IntegrityError | None:
     """Like `newest_violation` for one index, but the error of an expression is raised."""
+    if part is None and type(writes) is SpilledWrites and writes.is_proven(index.name):
+        return None
     if isinstance(index, ExclusionIndex):
         if type(writes) is SpilledWrites:
             clash = exclusions.spilled_clash(index, writes, writes if part is None else part)
@@ -309,12 +311,15 @@ def index_violation(
 def _spilled_violation(
     store: TableStore, index: Index, writes: SpilledWrites, part: Mapping[Key, Row | None] | None
 ) -> IntegrityError | None:
-    may_repeat = index.unique and (part is not None or writes.entries(index).has_repeats())
+    may_repeat = index.unique and not writes.entries(index).is_distinct
+    may_repeat = may_repeat and (part is not None or writes.entries(index).has_repeats())
     if not (may_repeat or store.count() or index.is_computed):
         return None
     for batch in writes.batches() if part is None else (part,):
         values = {key: index.verify(row) for key, row in yielding(batch.items()) if row is not None}
         values = {key: value for key, value in values.items() if index.unique and not index.is_null(value)}
+        if not values or (store.newest(next(iter(values))) and _are_kept(store, index, values, [*values.values()])):
+            continue
         if (may_repeat and writes.entries(index).repeats_any(values.values())) or store.may_contain(
             index, values.values()
         ):

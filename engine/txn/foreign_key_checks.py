@@ -70,7 +70,7 @@ def reference_violation(
         newest = max(reference.child.changed_at, reference.parent.changed_at)
         if snapshot is not None and newest <= snapshot and not reference.key.deferrable and reference.tree is None:
             continue
-        violation = _violation(reference, written, waivers.get(reference.name, ()), part, runs_again=runs_again)
+        violation = violation_of(reference, written, waivers.get(reference.name, ()), part, runs_again=runs_again)
         if violation is not None:
             return violation
     return None
@@ -113,16 +113,25 @@ def links_to_recheck(
     )
 
 
-def _violation(
+def subject_of(reference: Reference) -> tuple[object, ...]:
+    """Identify the check of a reference, for `SpilledWrites.is_proven`."""
+    return reference.name, reference.uses_casts(), *(store.name for store in reference.parent_stores)
+
+
+def violation_of(
     reference: Reference,
     written: Mapping[TableStore, Writes],
     waived: Collection[Value],
     part: tuple[TableStore, Writes] | None,
     *,
-    runs_again: bool,
+    runs_again: bool = True,
 ) -> IntegrityError | ConflictError | None:
+    """Like `reference_violation`, for one reference."""
     children = written.get(reference.child, {})
     checked = written if part is None else dict([part])
+    for store in reference.child, reference.parent:
+        if type(writes := checked.get(store)) is SpilledWrites and writes.is_proven(subject_of(reference)):
+            checked = {**checked, store: {}}
     is_made = _made_values(reference, written.get, waived)
     for batch in batches_of(checked.get(reference.child, {})) if reference.whole is None else ():
         for value in _new_orphans(reference, batch, written, is_made):
@@ -234,7 +243,10 @@ def with_rewritten_orphans(
     found = dict(waivers)
     for store, (anew, _) in rebuilt.items():
         for reference in links.outgoing.get(store, ()):
-            keys = former_keys(store.definition, anew.definition, written.get(store.definition.id, ()))
+            writes = written.get(store.definition.id, {})
+            if type(writes) is SpilledWrites and writes.is_proven(subject_of(reference)):
+                continue
+            keys = former_keys(store.definition, anew.definition, writes)
             if reference.key.is_valid and (values := orphaned_values(reference, keys)):
                 found[reference.name] = values.union(found.get(reference.name, ()))
     return found

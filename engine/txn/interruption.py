@@ -8,8 +8,8 @@ propagates.
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
-from exdbsql.engine.mvcc.disk.bulk_commit import apply_spilled
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.disk.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots
 from exdbsql.engine.mvcc.versions import Key, Row

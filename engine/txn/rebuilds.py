@@ -17,7 +17,7 @@ from exdbsql.engine.builds.builder import Builder, Builds
 from exdbsql.engine.mvcc.builds.build import FixedRows
 from exdbsql.engine.mvcc.builds.slices import row_slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.computed_index import make_index
+from exdbsql.engine.mvcc.computed_index import ComputedIndex, make_index
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.derived_rows import Convert, Rows, disk_of
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
@@ -82,8 +82,12 @@ def empty_index(store: TableStore, definition: IndexDef, dictionary: Dictionary)
     """An index of any kind without entries, not part of the table yet."""
     if definition.exclusion is not None:
         compile = partial(compiler().index_function, store.definition, definition, dictionary)
-        return ExclusionIndex(store, definition, compile)
-    return make_inverted_index(store, definition, dictionary) or make_index(store, definition, dictionary)
+        index: Index = ExclusionIndex(store, definition, compile)
+    else:
+        index = make_inverted_index(store, definition, dictionary) or make_index(store, definition, dictionary)
+    if isinstance(index, ComputedIndex):
+        index.recipe = _index_recipe(store.definition, definition, dictionary)
+    return index
 
 
 def _index_recipe(table: Table, definition: IndexDef, dictionary: Dictionary) -> object:

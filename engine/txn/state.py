@@ -16,9 +16,9 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError, is_damage
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
-from exdbsql.engine.mvcc.disk.bulk_commit import apply_spilled
 from exdbsql.engine.mvcc.disk.old_snapshots import OldSnapshots
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.disk.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.disk.subjects import subject_of
 from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth

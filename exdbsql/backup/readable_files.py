@@ -11,7 +11,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.binding import require_rocksdb
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.key_space import PREFIX_BYTES, prefix_of
-from exdbsql.engine.disk.manifest import write_manifest
+from exdbsql.engine.disk.manifest import read_sequences, write_manifest
 from exdbsql.engine.disk.range_cache import Batch
 from exdbsql.engine.disk.readable import Gap, around_gaps, readable
 from exdbsql.engine.disk.rocks import BEYOND_KEYS, Rocks
@@ -187,5 +187,9 @@ class ReadableFiles:
                 self._losses.append(error.message)
                 self._has_manifest &= file[0].endswith(TABLE_FILE)
         if not self._has_manifest:
-            write_manifest(scratch, [(*file[:2], b"", BEYOND_KEYS) for file in files if file[0].endswith(TABLE_FILE)])
+            if (sequences := read_sequences(saved)) is None:
+                sequences = {}
+                self._losses.append(f"{saved}: the order of the files is lost, so rows may be outdated or not deleted")
+            tables = [file[:2] for file in files if file[0].endswith(TABLE_FILE)]
+            write_manifest(scratch, [(name, size, b"", BEYOND_KEYS, sequences.get(name, 0)) for name, size in tables])
         return Rocks(scratch, _CACHE_BYTES, is_read_only=True)

@@ -1,4 +1,4 @@
-"""Lets all nodes rehearse a schema change before its entry is proposed (R15).
+"""Lets all nodes rehearse a schema change or a large commit before its entry is proposed (R15).
 
 The origin polls each active member with peer calls, outside the log. A member that does not know the rehearsal receives
 its plan and runs it in a thread. It then follows the commits until the entry claims the builds. The origin proposes the
@@ -13,7 +13,7 @@ from time import monotonic, sleep
 from typing import Any, Final, Protocol
 
 from exdbsql.cluster.host.peer_calls import PeerService
-from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Rehearsal
+from exdbsql.engine.builds.builder import AbandonedError, Builds, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.errors import Error
@@ -43,8 +43,8 @@ class AppliedLog(Protocol):
         """How far it has applied the log."""
         ...
 
-    def rehearse(self, plan: bytes, builder: Builder) -> None:
-        """Ask `builder` for all that a plan needs."""
+    def rehearse(self, plan: bytes, rehearsal: Rehearsal) -> None:
+        """Ask `rehearsal` for all that a plan needs."""
         ...
 
 

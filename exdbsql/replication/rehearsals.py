@@ -1,34 +1,41 @@
-"""Prepares the commit of DDL on large tables, so that the commit itself is short on every node (R15).
+"""Prepares DDL on large tables and large writes, so that the commit itself is short on every node (R15).
 
 1. The origin resolves the DDL, and appends its computed values to the log as parts (:mod:`.early_data`).
 2. It announces the rest as a *plan* (:mod:`.peer_builds`), and all nodes rehearse it (:mod:`exdbsql.engine.builds`).
 3. The entry names the rehearsal, and says how many chunks of computed values each table has in the parts.
 
+The plan of a staged commit (R17) follows its parts. It names the stage, and has the other writes.
+
 A standalone database rehearses alone. If it is durable, the parts are records of its write-ahead log.
 """
 
 import secrets
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from itertools import chain
 from time import monotonic, sleep
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.builds.builder import Builder, Builds, Rehearsal
+from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.rehearsal import needs_rehearsal, rehearse
+from exdbsql.engine.ddl.rehearsal import needs_rehearsal, rehearse, written_by
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.log.redo import Redo
+from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.versions import Key
-from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.commits import changes_of, split_by_kind
 from exdbsql.engine.txn.ddl_parts import Ahead, chunks_of, with_parts, without_parts
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.waivers import waivers_of
+from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.replication import early_data
 from exdbsql.replication.peer_builds import POLL_S, Announcement, AppliedLog
+from exdbsql.replication.staged_rows import without_spilled_rows
 from exdbsql.schema.base.preemption import blocking, give_way
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
+from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 ENTRY_BYTES: Final = 16 << 10
@@ -53,31 +60,32 @@ class Peers(NamedTuple):
     prefix: bytes
 
 
-def rehearse_commit(engine: Engine, transaction: Transaction, peers: Peers | None = None) -> None:
-    """Rehearse a transaction's DDL if that is needed and not done yet. The caller closes `transaction.builds` later.
+def rehearse_commit(
+    engine: Engine, transaction: Transaction, peers: Peers | None = None, stage: tuple[bytes, int] | None = None
+) -> None:
+    """Rehearse a commit if that is needed and not done yet. The caller closes `transaction.builds` later.
 
     Raises:
         IntegrityError, DataError: committed rows do not fit.
     """
     catalog = transaction.catalog
-    if catalog is None or not needs_rehearsal(engine, catalog) or (builds := transaction.own_builds()).key:
+    if stage is None and (catalog is None or not needs_rehearsal(engine, catalog) or transaction.own_builds().key):
         return
+    builds = transaction.own_builds()
     builds.key = (peers.prefix if peers else b"") + secrets.token_bytes(8)
     builds.on_close.append(partial(engine.rehearsals.pop, builds.key, None))
     engine.rehearsals[builds.key] = builds
     try:
-        resolved = resolve(engine, transaction, catalog)
-        rewritten = {change.table_id for change in resolved.tables if change.mapping is not None}
-        written = {s.definition.id: writes for s, writes in changes_of(transaction) if s.definition.id in rewritten}
-        announcement = None if peers is None else _announce(peers, builds, resolved, written)
+        resolved = None if catalog is None else resolve(engine, transaction, catalog)
+        announcement = None if peers is None else _announce(peers, transaction, resolved, stage)
         if announcement is not None:
             builds.keep_alive = announcement.keep_alive
         rehearsal = Rehearsal(builds, engine.commit_lock, builds.keep_alive, Pacing(engine))
-        rehearse(engine, resolved, written, rehearsal)
+        rehearse(engine, resolved, written_by(transaction), rehearsal, transaction)
         rehearsal.catch_up()
         if announcement is not None:
             _wait_for_members(announcement, rehearsal, builds)
-        elif peers is None and engine.redo is not None and _has_many_values(resolved):
+        elif peers is None and engine.redo is not None and resolved is not None and _has_many_values(resolved):
             _write_values(engine, engine.redo, builds, resolved)
             rehearsal.catch_up()
     except ConflictError:  # the commit follows other DDL first, and then decides
@@ -87,13 +95,19 @@ def rehearse_commit(engine: Engine, transaction: Transaction, peers: Peers | Non
 
 
 def _announce(
-    peers: Peers, builds: Builds, resolved: ResolvedDdl, written: Mapping[int, Collection[Key]]
+    peers: Peers, transaction: Transaction, resolved: ResolvedDdl | None, stage: tuple[bytes, int] | None
 ) -> Announcement | None:
-    builds.ahead = send_values(peers.node, builds, resolved)
-    if (
-        sum(map(len, written.values())) > MOST_WRITTEN
-        or len(plan := plan_of(resolved, builds.ahead, written)) > PLAN_BYTES
-    ):
+    builds, plan = transaction.own_builds(), None
+    if resolved is not None:
+        builds.ahead = send_values(peers.node, builds, resolved)
+    if stage is not None:
+        plan = staged_plan_of(transaction, resolved, stage)
+    elif resolved is not None:
+        rewritten = {change.table_id for change in resolved.tables if change.mapping is not None}
+        written = {table_id: writes for table_id, writes in written_by(transaction).items() if table_id in rewritten}
+        if sum(map(len, written.values())) <= MOST_WRITTEN:
+            plan = plan_of(resolved, builds.ahead, written)
+    if plan is None or len(plan) > PLAN_BYTES:
         return None
     announcement = Announcement(peers.node, builds.key, peers.log.position, plan)
     builds.on_close.append(lambda: announcement.end(peers.log.position))
@@ -168,16 +182,34 @@ def plan_of(resolved: ResolvedDdl, ahead: Ahead, written: Mapping[int, Collectio
     return pack([without_parts(resolved, ahead).to_bytes(), [[one, list(keys)] for one, keys in written.items()]])
 
 
-def rehearse_plan(engine: Engine, parts: early_data.Parts, plan: bytes, builder: Builder) -> None:
-    """Rehearse the result of `plan_of`. Raises the errors of `rehearse`, and ProtocolError."""
+def staged_plan_of(transaction: Transaction, resolved: ResolvedDdl | None, stage: tuple[bytes, int]) -> bytes:
+    """Like `plan_of`, for a commit whose spilled rows are in a stage."""
+    rest = write_set_of(split_by_kind(changes_of(transaction))[0], 0, (), waivers_of(transaction, REPLICATED))
+    rest.tables = tuple(map(without_spilled_rows, rest.tables))
+    ddl = b"" if resolved is None else without_parts(resolved, transaction.own_builds().ahead).to_bytes()
+    return pack([ddl, (), rest.to_bytes(), *stage])
+
+
+def rehearse_plan(
+    engine: Engine,
+    parts: early_data.Parts,
+    rows_of: Callable[[bytes, int], Mapping[int, Writes]],
+    plan: bytes,
+    rehearsal: Rehearsal,
+) -> None:
+    """Rehearse a plan. `rows_of` returns the rows of a stage. Raises the errors of `rehearse`, and ProtocolError."""
     try:
-        data, keys = unpack_tuples(plan)
-        resolved, written = ResolvedDdl.from_bytes(data), {one: frozenset(some) for one, some in keys}
+        data, keys, *staged = unpack_tuples(plan)
+        resolved = ResolvedDdl.from_bytes(data) if data else None
+        written: dict[int, Writes] = {one: dict.fromkeys(some) for one, some in keys}
     except (TypeError, ValueError) as problem:
         raise ProtocolError(f"invalid plan of a build: {problem}") from problem
-    if resolved.parts:
+    rest = WriteSet.from_bytes(staged[0]) if staged else WriteSet(0, ())
+    if staged:
+        written = {**{table.table_id: table.rows for table in rest.tables}, **rows_of(*staged[1:])}
+    if resolved is not None and resolved.parts:
         chunks = parts.get(resolved.rehearsal, sum(resolved.parts))
         if isinstance(chunks, Error):
             raise chunks
         resolved = with_parts(resolved, chunks)
-    rehearse(engine, resolved, written, builder, is_origin=False)
+    rehearse(engine, resolved, written, rehearsal, rest)

@@ -45,6 +45,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.disk_faults import needs_room
+from exdbsql.engine.txn.large.publication import run_cancellable
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.replication import commit_ids, early_data, large_rows
@@ -487,7 +488,11 @@ class Replication:
             if self.log.early is not None:
                 self.log.early.drop(ahead)
             raise
-        outcome = self._submit(command, token, locks)
+        try:
+            outcome = self._submit(command, token, locks)
+        finally:
+            if is_spilled:
+                transaction.own_builds().close()
         if outcome is not None and isinstance(outcome, Error):
             self._settle(token, committed=False)
             if self.log.early is not None:  # an entry that has lost its locks does not reach its parts
@@ -547,7 +552,13 @@ class Replication:
         if self.log.early is not None:
             self.log.early.drop(ahead)
         self._engine.sends_keys = True
-        self._stages.send_rows(token, transaction, rows)
+
+        def send_and_rehearse() -> None:
+            self._stages.send_rows(token, transaction, rows)
+            rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix), rows.stage)
+
+        transaction.own_builds().on_close += [writes.forget_proofs for writes in rows.tables.values()]
+        run_cancellable(transaction, send_and_rehearse)
         prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
         return prepared, staged_command(token, prepared, transaction.builds, rows)
 
@@ -557,12 +568,13 @@ class Replication:
         return bool(self.node.feature_level >= STAGED_COMMITS)
 
     def rehearse(self, transaction: Transaction) -> None:
-        """See `rehearse_commit`."""
+        """See `rehearse_commit`. A staged commit is rehearsed later, when all nodes have its rows."""
         if self._detachment is None:
             if self.storage is not None:
                 self._require_room(transaction)
             self._activate_features(transaction)
-            rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
+            if not (transaction.has_spilled and OutgoingRows(transaction).tables and self._may_stage(activates=True)):
+                rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix))
 
     def _activate_features(self, transaction: Transaction) -> None:
         """Activate the feature levels that a commit needs."""

@@ -43,7 +43,7 @@ class StageSender:
         self._discarding: Sending | None = None
 
     def send_rows(self, token: bytes, transaction: Transaction, rows: OutgoingRows) -> None:
-        """Stage the rows of a transaction. Its session can cancel that, and shows the progress. See `_send`."""
+        """Stage the rows of a transaction, and show the progress. See `_send`."""
         builds, total = transaction.own_builds(), sum(map(len, rows.tables.values()))
 
         def check() -> None:
@@ -51,16 +51,10 @@ class StageSender:
             builds.keep_alive()
             give_way()
 
-        def send() -> None:
-            for writes in rows.tables.values():
-                check_rows(writes)
-            parts = in_pieces(rows.parts()) if self.node.feature_level >= ROW_PIECES else rows.parts()
-            rows.stage = self._send(token, parts, check)
-
-        if (locker := transaction.given_values.locker) is None:
-            send()
-        else:
-            locker.run_ddl(transaction, send)
+        for writes in rows.tables.values():
+            check_rows(writes)
+        parts = in_pieces(rows.parts()) if self.node.feature_level >= ROW_PIECES else rows.parts()
+        rows.stage = self._send(token, parts, check)
 
     def _send(self, token: bytes, parts: Iterable[bytes], check: Callable[[], None]) -> tuple[bytes, int]:
         """Append parts to a new stage, and return its id and their number. It stays open until `release`.

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from itertools import islice
+from time import sleep
 from typing import Any, Final
 
 from exdbsql.engine.database import Database as Engine
@@ -27,7 +28,10 @@ from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import Staged, TableWrites, WriteSet
 from exdbsql.replication.large_rows import Joiner
+from exdbsql.replication.peer_builds import POLL_S
 from exdbsql.replication.stages import Stage
+from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.model.table import REPLICATED
@@ -103,22 +107,24 @@ class OutgoingRows:
         for store, indexes in self._indexes.items():
             if store.functional_indexes != indexes:
                 raise constraints.missing_table_conflict(store.name)
-        tables = tuple(map(_without_spilled_rows, write_set.tables))
+        tables = tuple(map(without_spilled_rows, write_set.tables))
         rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers)
         return rest.to_bytes(), [[table_id, *keys, deletes] for table_id, (keys, deletes) in self._outlines.items()]
 
 
-def _without_spilled_rows(table: TableWrites) -> TableWrites:
+def without_spilled_rows(table: TableWrites) -> TableWrites:
+    """Return what the parts lack of the changes to a table."""
     if not isinstance(rows := table.rows, SpilledWrites):
         return table
     return TableWrites(table.table_id, table.shape, MovingWrites({}, rows.origins) if rows.origins else {}, table.keys)
 
 
 class IncomingRows:
-    """The decoded parts of one stage: on disk where the placement allows, and otherwise in memory."""
+    """The decoded parts of one stage: on disk where the placement allows, and otherwise in memory. Thread-safe."""
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
+        self._lock = new_lock()
         self._decoded = 0
         self._joiner = Joiner()
         self._undecoded: bytes | None = None
@@ -136,12 +142,21 @@ class IncomingRows:
         self._decode_to(stage, len(stage.parts))
         return self._writes
 
+    def await_all(self, stage: Stage, count: int) -> Steps[None]:
+        """Decode the parts that a rehearsal needs, and wait for those that this node has yet to apply."""
+        while self._decoded < count:
+            if self._decoded not in stage.parts:
+                sleep(POLL_S)
+            self._decode_to(stage, self._decoded + 1)
+            yield 0
+
     def _decode_to(self, stage: Stage, end: int) -> None:
-        while self._decoded < end and self._decoded in stage.parts:
-            self._undecoded = self._undecoded or self._joiner.add(stage.part(self._decoded))
-            if self._undecoded is not None:
-                self._decode(self._undecoded)
-            self._decoded, self._undecoded = self._decoded + 1, None
+        with self._lock:
+            while self._decoded < end and self._decoded in stage.parts:
+                self._undecoded = self._undecoded or self._joiner.add(stage.part(self._decoded))
+                if self._undecoded is not None:
+                    self._decode(self._undecoded)
+                self._decoded, self._undecoded = self._decoded + 1, None
 
     def _decode(self, part: bytes) -> None:
         if self._dictionary is None:
@@ -158,7 +173,9 @@ class IncomingRows:
             store = new_table(table, 0)
             if self._engine.placement.allows_disk(table):
                 indexed = rebuilt(store, table, self._dictionary, {}, 0)
-                self._writes[table_id] = SpilledWrites(self._engine.disk, indexed)
+                committed = self._engine.tables_by_id.get(table_id)
+                is_empty = committed is None or not committed.count()
+                self._writes[table_id] = SpilledWrites(self._engine.disk, indexed, is_empty)
             else:
                 self._writes[table_id], self._stand_ins[table_id] = {}, store
         return self._writes[table_id]

@@ -22,7 +22,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 """
 
 import itertools
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 from weakref import WeakKeyDictionary
@@ -31,13 +31,14 @@ from exdbsql.cluster.core.repair import DamagedStateError
 from exdbsql.cluster.features import COLUMN_BATCHES, ENTRY_INDEX_KEYS, LEVEL_3_DDL
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
-from exdbsql.engine.builds.builder import Builder, Builds
+from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.compat import index_rules, text_ddl
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.errors import is_damage
 from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.empty_stack import with_room
+from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.replication.replicated_state import export_replicated
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.ddl_parts import with_parts, without_parts
@@ -318,9 +319,7 @@ class ReplicatedStateMachine:
             case [str(kind), bytes(stage_id), int(number), bytes(data)] if kind == PART:
                 stage = self.stages.add(origin.node_id, stage_id, number, data)
                 if stage is not None and stage_id not in self.own_stages:
-                    if stage not in self._incoming:
-                        self._incoming[stage] = IncomingRows(self._engine)
-                    with_room(partial(self._incoming[stage].decode_some, stage))
+                    with_room(partial(self._rows_of(stage).decode_some, stage))
                 return Part()
             case [str(kind), bytes(stage_id)] if kind == DISCARD:
                 self.stages.by_id.pop(stage_id, None)
@@ -374,9 +373,19 @@ class ReplicatedStateMachine:
         """The log position of the last applied commit or part."""
         return max(self._engine.applied_position, self._parts.position)
 
-    def rehearse(self, plan: bytes, builder: Builder) -> None:
-        """Build what another node's DDL will need (:mod:`exdbsql.replication.rehearsals`). Any thread may call."""
-        rehearsals.rehearse_plan(self._engine, self._parts, plan, builder)
+    def rehearse(self, plan: bytes, rehearsal: Rehearsal) -> None:
+        """Build what another node's commit will need (:mod:`exdbsql.replication.rehearsals`). Any thread may call."""
+
+        def rows_of(stage_id: bytes, count: int) -> Mapping[int, Writes]:
+            if (stage := self.stages.by_id.get(stage_id)) is None:
+                raise discarded_conflict()
+            rehearsal.run("receiving rows", 0, (rows := self._rows_of(stage)).await_all(stage, count))
+            return rows.decode_all(stage)
+
+        rehearsals.rehearse_plan(self._engine, self._parts, rows_of, plan, rehearsal)
+
+    def _rows_of(self, stage: Stage) -> IncomingRows:
+        return self._incoming.get(stage) or self._incoming.setdefault(stage, IncomingRows(self._engine))
 
     def snapshot(self) -> Iterator[bytes]:
         """The replicated state in chunks of bounded size."""

@@ -3,6 +3,8 @@
 The checks are those of `EngineMachine`. Besides, names are unique in any case, each pet has its owner, and a load is whole.
 """
 
+from contextlib import suppress
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -12,10 +14,15 @@ from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import NORMAL
 from exdbsql.cluster.features import STAGED_COMMITS
+from exdbsql.engine.builds.builder import Builds, Rehearsal
+from exdbsql.engine.ddl.rehearsal import rehearse_transaction
+from exdbsql.engine.ddl.resolution import resolve
+from exdbsql.engine.mvcc.disk import staged_batch
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn import history_summary
 from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.replication import large_rows, staged_rows
+from exdbsql.replication.rehearsals import staged_plan_of
 from exdbsql.replication.stage_sender import slices_of
 from exdbsql.replication.stages import DISCARD, JOIN, PART, STAGING, staging_command
 from exdbsql.replication.state_machine import staged_command
@@ -108,6 +115,7 @@ class StagingMachine(SummaryMachine):
             parts = list(large_rows.in_pieces(rows.parts()))
             rows.stage = stage_id, len(parts)
             try:
+                self._announce(transaction, rows.stage)
                 prepared = self.replication._prepared[token] = self.engine.prepare_commit(transaction)
             except Error:
                 return None
@@ -123,9 +131,38 @@ class StagingMachine(SummaryMachine):
         self._unsent = [*rest[self._rng.random() < 0.1 :], last]
         return first
 
+    def _announce(self, transaction, stage):
+        pass
+
     def _is_transaction(self, command):
         self.staged_commits += command[2:8] == b"staged"
         return command[:1] != STAGING or command[3:7] == JOIN.encode()
+
+
+class RehearsingMachine(StagingMachine):
+    """Each node stages and checks the rows of a plan on `board` after some entry, or never."""
+
+    schema = StagingMachine.schema + "CREATE INDEX ON pet (owner); CREATE INDEX ON person (name);"
+
+    def __init__(self, board, node_id):
+        super().__init__(node_id)
+        self._board, self.rehearsed = board, 0
+
+    def _announce(self, transaction, stage):
+        resolved = transaction.catalog and resolve(self.engine, transaction, transaction.catalog)
+        self._board[stage] = staged_plan_of(transaction, resolved, stage)
+        rehearse_transaction(self.engine, transaction, Rehearsal(Builds(), self.engine.commit_lock))
+
+    def apply(self, index, origin, command):
+        result, log = super().apply(index, origin, command), self.replication.log
+        for stage_id, stage in log.stages.by_id.items():
+            if (plan := self._board.get((stage_id, len(stage.parts)))) and (index + self.node_id) % 3:
+                with suppress(Error):
+                    log.rehearse(plan, Rehearsal(Builds(), self.engine.commit_lock))
+                    self.rehearsed += 1
+        for store in self.engine.tables.values() if command[2:8] == b"staged" else ():
+            store.check()
+        return result
 
 
 class PiecesMachine(StagingMachine):
@@ -173,6 +210,34 @@ def test_staged_commits_are_atomic_and_certified(seeds):
         run_seed(seed, machine=StagingMachine, ranks=(1, 1, 1), disks=seed % 2 == 1, kind=RivalWorld) for seed in seeds
     )
     assert sum(node.machine.staged_commits for world in worlds for node in world.nodes if node.up)
+
+
+def rehearsing():
+    return {"machine": partial(RehearsingMachine, {}), "ranks": (1, 1, 1), "kind": RivalWorld}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seeds", SEEDS[1:])
+def test_rehearsals_change_no_outcome(monkeypatch, seeds):
+    monkeypatch.setattr(staged_batch, "FEW_ROWS", 1)
+    worlds = (run_seed(seed, disks=seed % 2 == 1, **rehearsing()) for seed in seeds)
+    assert sum(node.machine.rehearsed for world in worlds for node in world.nodes if node.up)
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(900)
+@pytest.mark.parametrize(
+    ("target", "broken"),
+    [
+        ("txn.large.early_checks._keeps_apart", lambda *_: True),
+        ("txn.large.early_checks._Side._has_lost_parent", lambda *_: False),
+        ("txn.large.early_checks._Side._has_orphan", lambda *_: False),
+        ("mvcc.disk.spilled_entries.SpilledEntries.write_difference", lambda *_: None),
+    ],
+)
+def test_a_broken_rehearsal_is_found(monkeypatch, target, broken):
+    monkeypatch.setattr(f"exdbsql.engine.{target}", broken)
+    assert first_failure(range(20), lambda replica: None, **rehearsing()) is not None
 
 
 @pytest.fixture

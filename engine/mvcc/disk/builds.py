@@ -74,13 +74,13 @@ class DiskIndexBuild(EntriesBuild):
         self, store: "DiskStore", index: Index, source: Source, duplicate: Callable[[Any], Error] | None, may_fail: bool
     ) -> None:
         super().__init__(source, index, duplicate, may_fail=may_fail)
-        self._space, self._encode = store.disk.new_space(), store._contents.encode
+        self.space, self._encode = store.disk.new_space(), store._contents.encode
         self._check = ValueCheck(index, store.disk)
 
     def hand_over(self, index: Index) -> None:
         """Give the result to an index. A live table gets nothing from a rehearsal, which holds no lock."""
         if self._journal is None or index.store is not self.source:
-            cast("DiskStore", index.store.storage)._contents.spaces[index] = self._space
+            cast("DiskStore", index.store.storage)._contents.spaces[index] = self.space
         super().hand_over(index)
 
     def _first_pass(self) -> Steps[None]:
@@ -92,7 +92,7 @@ class DiskIndexBuild(EntriesBuild):
         for keys, rows in row_slices(delta.old):
             values = list(map(self._index.value_of, rows))
             self._check.remove(keys, values)
-            self._space.write((entry, None) for entry, _ in self._entries(keys, rows, values))
+            self.space.write((entry, None) for entry, _ in self._entries(keys, rows, values))
             yield 0
         yield from self._add(delta.new)
 
@@ -100,7 +100,7 @@ class DiskIndexBuild(EntriesBuild):
         for keys, rows in row_slices(new):
             values = list(map(self._index.verify if self._may_fail else self._index.stored_value_of, rows))
             self._check.add(keys, values, self._refuse)
-            self._space.write(self._entries(keys, rows, values))
+            self.space.write(self._entries(keys, rows, values))
             yield len(keys)
 
     def _entries(self, keys: list[Key], rows: list[Row], values: list[Any]) -> Iterator[tuple[bytes, bytes]]:

@@ -21,6 +21,12 @@ class KeySample:
     def __init__(self, threshold: int = 1 << 32, keys: Iterable[bytes] = ()) -> None:
         self.threshold, self.keys = threshold, set(keys)
 
+    def merge(self, added: "KeySample", deleted: Iterable[bytes]) -> None:
+        """Follow a large change."""
+        keys = self.keys.difference(deleted) | added.keys
+        self.threshold, self.keys = min(self.threshold, added.threshold), set()
+        self.add(keys)
+
     @advisory("sample the keys of a table")
     def add(self, stored_keys: Iterable[bytes]) -> None:
         """Offer the keys of new rows."""

@@ -46,6 +46,11 @@ class Layouts:
         earlier = [_Layout(codec, before.then(projection)) for codec, before in self._layouts.values()]
         return Layouts(store, [*earlier, _present(store)])
 
+    @property
+    def present(self) -> tuple[bytes, bytes]:
+        """The number and the codec of the layout that new rows get."""
+        return self._tag, self._codec.to_wire()
+
     def tag_of(self, codec: RowCodec) -> bytes | None:
         """Return the number of the present layout, if it has this codec."""
         return self._tag if codec.to_wire() == self._codec.to_wire() else None

@@ -1,9 +1,12 @@
 """The entries of spilled rows in one secondary index."""
 
 from collections.abc import Collection, Iterable
-from operator import itemgetter
+from operator import eq, itemgetter
 from typing import Any
 
+from exdbsql.schema.base.preemption import give_way
+from exdbsql.schema.types.codec import is_identical
+from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.disk.entry_keys import END, encode_value, entry_keys
 from exdbsql.engine.mvcc.index import Index
@@ -14,22 +17,28 @@ from exdbsql.schema.types.key_encoding import encode_key
 
 def identity_of(index: Index) -> object:
     """Return a value that is equal for indexes with the same entries. A commit with DDL has new `Index` objects."""
-    return (index.positions, tuple(null.is_low for null in index.order.nulls)) if type(index) is Index else index
+    if isinstance(index, ComputedIndex):
+        return index.recipe
+    return index.positions, [null.is_low for null in index.order.nulls]
 
 
 class SpilledEntries:
     """A key space of entries (:mod:`.entry_keys`).
 
     Attributes:
-        has_failed: whether an expression has failed for a row. A commit then computes the entries again, and records that.
+        inputs: the positions of the columns on which an entry depends.
+        failed_row: a row for which an expression has failed, or None. It may have been replaced since.
+        is_distinct: `has_repeats` has found none, and nothing was added since.
     """
 
-    def __init__(self, index: Index, space: KeySpace, has_failed: bool = False) -> None:
-        self.index, self.space, self.has_failed = index, space, has_failed
+    def __init__(self, index: Index, space: KeySpace, failed_row: Row | None = None) -> None:
+        self.index, self.space, self.failed_row = index, space, failed_row
+        self.identity, self.is_distinct = identity_of(index), False
+        self.inputs = tuple(getattr(index, "inputs", index.positions))
 
     def of(self, stored_keys: Collection[bytes], rows: Collection[Row]) -> list[tuple[bytes, bytes]]:
         """Return the entries of some rows, each with its stored key."""
-        index, pairs = self.index, zip(stored_keys, rows, strict=True)
+        index, pairs, self.is_distinct = self.index, zip(stored_keys, rows, strict=True), False
         if type(index) is Index and not any(null.is_low for null in index.order.nulls):  # faster column by column
             columns = (map(encode_key, map(itemgetter(at), rows)) for at in index.positions)
             return list(zip(map(b"".join, zip(*columns, stored_keys, strict=True)), stored_keys, strict=True))
@@ -40,8 +49,23 @@ class SpilledEntries:
         try:
             return self.index.verify(row)
         except Error:
-            self.has_failed = True
+            self.failed_row = row
             return self.index.value_of(row)
+
+    def write_difference(self, old: dict[bytes, Row], new: dict[bytes, Row]) -> None:
+        """Store the entries that only the new rows have, and with an empty value those that only the old ones have."""
+        if old and new and self.inputs:
+            read, is_same = itemgetter(*self.inputs), is_identical if self.index.is_computed else eq
+            kept = {key for key, row in old.items() if is_same(read(row), read(new[key]))}
+            old, new = ({key: rows[key] for key in rows.keys() - kept} for rows in (old, new))
+        lost = dict(SpilledEntries(self.index, self.space).of(old, old.values()))
+        gained = dict(self.of(new, new.values()))
+        self.space.write((entry, gained.get(entry, b"")) for entry in lost.keys() ^ gained.keys())
+
+    def report_failure(self, index: Index) -> None:
+        """Tell the index that gets these entries that its expression has failed, if it has."""
+        if self.failed_row is not None:
+            index.stored_value_of(self.failed_row)
 
     def repeats_any(self, values: Iterable[Any]) -> bool:
         """Whether several rows have one of the values that a unique index would refuse."""
@@ -57,4 +81,6 @@ class SpilledEntries:
             if len(set(values)) < len(values):
                 return True
             last = values[-1:]
+            give_way()
+        self.is_distinct = True
         return False

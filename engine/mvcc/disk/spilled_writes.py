@@ -1,7 +1,7 @@
 """The writes of a large transaction to one table, on disk.
 
-Rows and index entries have the stored form of a table (:mod:`.contents`), so a commit only copies bytes or hands over
-the key spaces (:mod:`.bulk_commit`). In a log, the writes are a series of *parts*::
+Rows and index entries have the stored form of a table (:mod:`.contents`), so a commit need not encode them
+again (:mod:`.staged_batch`). In a log, the writes are a series of *parts*::
 
     [codec, key positions, stored keys, stored rows, deleted keys]
 """
@@ -27,7 +27,7 @@ from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.mvcc.disk import conflicts
 from exdbsql.engine.mvcc.disk.entry_keys import END, encode_bounds, encode_parts, encode_value
 from exdbsql.engine.mvcc.disk.key_sample import KeySample
-from exdbsql.engine.mvcc.disk.layouts import FIRST_TAG, Item, codec_of
+from exdbsql.engine.mvcc.disk.layouts import FIRST_TAG, Columns, Item, codec_of
 from exdbsql.engine.mvcc.disk.spilled_entries import SpilledEntries, identity_of
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
@@ -38,13 +38,14 @@ from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.preemption import give_way, preempted
+from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.types.row_encoding import RowCodec
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.disk.bulk_commit import Progress
+    from exdbsql.engine.mvcc.disk.staged_batch import StagedBatch
 
 PART_BYTES: Final = 256 << 10
 _PART_ROWS: Final = 2048
@@ -57,7 +58,8 @@ _payload: Final = itemgetter(slice(len(FIRST_TAG), None))
 class SpilledWrites(MutableMapping[Key, Row | None]):
     """Maps keys to rows, or to None for a deletion. It iterates over the rows and then the deletions, in key order.
 
-    Without a `store`, the first change must be `add_part`, and index entries are built when they are first needed.
+    Without a `store`, the first change must be `add_part`. Index entries are built when they are first needed. They are
+    kept from the start for unique indexes, and for all if the table will take them over because it `is_empty`.
 
     Attributes:
         rows, row_count, size, sample: the stored rows, their number, their bytes and some of their keys.
@@ -65,27 +67,32 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         widest: the bytes of the largest row that was ever stored.
         changes: counts the calls that have changed it.
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
-        progress: of the commit that applies the writes.
+        staged: what a rehearsal has prepared for the commit, or None.
+        proofs: the checks of the commit that it has made, by subject (:mod:`exdbsql.engine.txn.large.early_checks`).
+        application: applies the writes, once their commit has begun to do so.
     """
 
     codec: RowCodec
     origins: dict[Key, Key | None] | None = None
-    progress: "Progress | None" = None
+    staged: "StagedBatch | None" = None
+    application: Callable[[], None] | None = None
 
-    def __init__(self, disk: Disk, store: TableStore | None = None) -> None:
+    def __init__(self, disk: Disk, store: TableStore | None = None, is_empty: bool = True) -> None:
         self.disk, self.rows, self.deleted = disk, disk.new_space(), disk.new_space()
         self.row_count = self.deletions = self.size = self.widest = self.changes = 0
         self.sample = KeySample()
         self._highest = b""  # No key above it was ever written, which saves a load in key order all lookups.
         self._form: tuple[bytes, tuple[int, ...]] | None = None
-        self._entries: dict[object, SpilledEntries] = {}
+        self._entries: list[SpilledEntries] = []
+        self.proofs: dict[object, Callable[[SpilledWrites], bool]] = {}
         self._last: Writes = {}  # The checks of a statement read the batch that it has just written.
         self._unchanged: dict[int, KeySpace] = {}  # Copies share the writable handles until the first change.
         self._unfinished: list[tuple[KeySpace, list[tuple[bytes, bytes | None]]]] = []
         if store is not None:
             self._use_form(codec_of(store).to_wire(), store.definition.key_positions)
             for index in store.secondary_indexes():
-                self.entries(index)
+                if index.unique or (is_empty and not store.count()):
+                    self.entries(index)
 
     def _use_form(self, codec: bytes, key_positions: Sequence[int]) -> None:
         self.codec, self._form = RowCodec.from_wire(codec), (codec, tuple(key_positions))
@@ -96,7 +103,13 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         """Whether the table would store these rows as the same bytes."""
         return self._form == (codec_of(store).to_wire(), tuple(store.definition.key_positions))
 
-    def _decoded(self, datas: Iterable[bytes]) -> dict[Key, Any]:
+    def decode(self, datas: Iterable[bytes], columns: Columns = None) -> list[Row]:
+        """Return stored rows. Values outside `columns` may be None."""
+        rows = self.codec.decode_many(list(map(_payload, datas)), columns)
+        return rows if self._key_of else [row[:-1] for row in rows]
+
+    def by_key(self, datas: Iterable[bytes]) -> dict[Key, Any]:
+        """Return stored rows by their keys."""
         rows = self.codec.decode_many(list(map(_payload, datas)))
         if self._key_of is None:
             return {row[-1]: row[:-1] for row in rows}
@@ -123,7 +136,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         if not self._highest or (stored := self._encode(key)) > self._highest:
             return default
         if data := self.rows.get(stored):
-            return self._decoded((data,)).popitem()[1]
+            return self.by_key((data,)).popitem()[1]
         return None if self.deletions and self.deleted.get(stored) else default
 
     def held(self, keys: Collection[Key]) -> dict[Key, Row | None]:
@@ -133,7 +146,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
             return {key: last[key] for key in keys}
         if not self or min(stored := list(map(self._encode, keys))) > self._highest:
             return {}
-        found = self._decoded(filter(None, self.rows.get_many(stored)))
+        found = self.by_key(filter(None, self.rows.get_many(stored)))
         if self.deletions:
             found.update(dict.fromkeys(compress(keys, self.deleted.get_many(stored))))
         return found
@@ -149,7 +162,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
             yield dict(self._last)
             return
         for _, datas in self.rows.batches():
-            yield self._decoded(datas)
+            yield self.by_key(datas)
         for _, datas in self.deleted.batches() if self.deletions else ():
             yield dict.fromkeys(map(unpack_tuples, datas))
 
@@ -166,14 +179,24 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
 
     def entries(self, index: Index) -> SpilledEntries:
         """Return the entries of the rows in a secondary index, which are built if they are missing."""
-        if (entries := self._entries.get(identity_of(index))) is None:
-            entries = SpilledEntries(index, self.disk.new_space())
-            for stored_keys, datas in self.rows.batches() if self.row_count else ():
+        while (entries := self._kept_entries(index)) is None:
+            for _ in self.build_entries(index):
                 if preempted:
                     give_way()
-                entries.space.write(entries.of(stored_keys, self._decoded(datas).values()))
-            self._entries[identity_of(index)] = entries
         return entries
+
+    def _kept_entries(self, index: Index) -> SpilledEntries | None:
+        identity = identity_of(index)
+        return next((one for one in self._entries if one.identity == identity), None)
+
+    def build_entries(self, index: Index) -> Steps[None]:
+        """Build the entries if they are missing, or if their `failed_row` may be outdated."""
+        if (former := self._kept_entries(index)) is None or former.failed_row is not None:
+            entries = SpilledEntries(index, self.disk.new_space())
+            for stored_keys, datas in self.rows.batches() if self.row_count else ():
+                entries.space.write(entries.of(stored_keys, self.decode(datas, frozenset(entries.inputs))))
+                yield len(stored_keys)
+            self._entries = [*(one for one in self._entries if one is not former), entries]
 
     def keys_with(self, index: Index, value: Any, limit: int | None = None) -> list[Key]:
         """Return the first keys of the rows with a value."""
@@ -202,7 +225,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         most = min(BATCH_KEYS, PART_BYTES * self.row_count // (self.size + 1) + 1)
         while (batch := space.read(start, stop, reverse, min(count, most)))[0]:
             positions, values = batch
-            yield from self._decoded(values if index.is_primary else self.rows.get_many(values)).items()
+            yield from self.by_key(values if index.is_primary else self.rows.get_many(values)).items()
             start, stop = (start, positions[-1]) if reverse else (positions[-1] + b"\0", stop)
             count *= 2
 
@@ -213,7 +236,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
 
     def item(self, stored_key: bytes) -> Item:
         """Return the key and the row that an index entry refers to."""
-        return self._decoded(self.rows.get_many([stored_key])).popitem()
+        return self.by_key(self.rows.get_many([stored_key])).popitem()
 
     def estimate(self, index: Index, start: Bound, stop: Bound) -> int:
         """Count the rows of a short range. A long one is taken for a tenth of all."""
@@ -256,20 +279,20 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         discarded: Sequence[Key] = (),
     ) -> None:
         """Compute all effects, and then write them. After a failure in between, the next change writes them again."""
-        self.changes += 1
+        self.changes, self.staged, self.proofs = self.changes + 1, None, {}
         self.thaw()
         self._finish()
         marks = {self._encode(key): pack(key) for key in deleted}
         touched = [*stored_keys, *marks, *map(self._encode, discarded)]
         known = [key for key in touched if key <= self._highest]
         old = {key: data for key, data in zip(known, self.rows.get_many(known), strict=True) if data}
-        old_rows = self._decoded(old.values()).values()
+        old_rows = self.by_key(old.values()).values()
         unmarked = list(compress(known, self.deleted.get_many(known))) if self.deletions else []
         effects = [
             (self.rows, _replacing(old, zip(stored_keys, datas, strict=True))),
             (self.deleted, _replacing(unmarked, marks.items())),
         ]
-        for one in self._entries.values():
+        for one in self._entries:
             effects.append((one.space, _replacing(dict(one.of(old, old_rows)), one.of(stored_keys, rows))))
         self._last, self._highest = {}, max([self._highest, *touched])
         self.widest = max([self.widest, *map(len, datas)])
@@ -294,9 +317,10 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
     def copy(self) -> "SpilledWrites":
         """Return a copy at constant cost. If both are changed afterwards, the second one copies the bytes."""
         if not self.rows.is_frozen:
-            spaces = self.rows, self.deleted, *(one.space for one in self._entries.values())
+            spaces = self.rows, self.deleted, *(one.space for one in self._entries)
             self._unchanged.update({space.number: space for space in spaces})
         other = copy(self)
+        other.staged, other.proofs = None, {}
         other.sample = KeySample(self.sample.threshold, self.sample.keys)
         other._replace_spaces(KeySpace.pinned)
         return other
@@ -313,12 +337,23 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         self.rows, self.deleted, self._entries = (
             new(self.rows),
             new(self.deleted),
-            {name: SpilledEntries(one.index, new(one.space), one.has_failed) for name, one in self._entries.items()},
+            [SpilledEntries(one.index, new(one.space), one.failed_row) for one in self._entries],
         )
 
-    def drop_entries(self) -> None:
-        """Free the index entries."""
-        self._entries, self._last = {}, {}
+    # The commit
+
+    def is_proven(self, subject: object) -> bool:
+        """Whether a check is known to pass. The caller holds the commit lock."""
+        holds = self.proofs.get(subject)
+        return holds is not None and holds(self)
+
+    def forget_proofs(self) -> None:
+        """Stop following other commits."""
+        self.proofs = {}
+
+    def drop_derived(self) -> None:
+        """Free all but the writes."""
+        self._entries, self._last, self.staged, self.proofs = [], {}, None, {}
 
     # Logs and checkpoints
 
@@ -337,7 +372,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
                 self._use_form(codec, key_positions)
             if self._form != (codec, key_positions) or len(stored_keys) != len(datas):
                 raise ValueError("it does not fit the earlier parts")
-            rows = self._decoded(datas).values() if self._entries else ()
+            rows = self.by_key(datas).values() if self._entries else ()
             self._change(stored_keys, datas, rows, list(map(unpack_tuples, deleted)))
         except (TypeError, ValueError, IndexError) as problem:
             raise ProtocolError(f"invalid part of a large commit: {problem}") from problem

@@ -1,16 +1,18 @@
-"""Prepares the commit of spilled writes: moves their tables to disk, and logs their parts."""
+"""Does the long work of a commit with spilled writes before it takes the commit lock."""
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, nullcontext
+from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.builds.builder import Rehearsal
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.storage import Writes
+from exdbsql.engine.mvcc.disk.staged_batch import stage
+from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.placement.sizes import added_bytes
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
+    from exdbsql.engine.txn.transaction import Transaction
 
 
 def must_move(database: "EngineState", store: TableStore, writes: SpilledWrites) -> bool:
@@ -18,18 +20,23 @@ def must_move(database: "EngineState", store: TableStore, writes: SpilledWrites)
     return not store.is_on_disk and database.placement.wants_disk(store.definition, added_bytes(store, writes))
 
 
-@contextmanager
-def preparing(database: "EngineState", changes: Sequence[tuple[TableStore, Writes]]) -> Iterator[None]:
-    """Move tables and log parts for the commit in the block, before it takes the commit lock."""
-    for store, writes in changes:
-        if (
-            type(writes) is SpilledWrites
-            and store.is_committed
-            and store.count()
-            and must_move(database, store, writes)
-        ):
+def move_tables(database: "EngineState", written: Mapping[int, object]) -> None:
+    """Move the tables that `must_move`, beside other commits. `written` has the writes by table id."""
+    for table_id, writes in written.items():
+        store = database.tables_by_id.get(table_id)
+        if type(writes) is SpilledWrites and store is not None and store.count() and must_move(database, store, writes):
             database.placement.move_to_disk(store)
-    if any(any(writes.values()) for _, writes in changes):  # a TRUNCATE of a few wide rows can spill too
-        database.disk.require_room(sum(writes.size for _, writes in changes if type(writes) is SpilledWrites))
-    with nullcontext() if database.redo is None else database.redo.parts_ahead(changes, database.commit_lock):
-        yield
+
+
+def run_cancellable(transaction: "Transaction", work: Callable[[], None]) -> None:
+    """Run a part of a commit that its session can cancel, and whose progress it shows."""
+    if (locker := transaction.given_values.locker) is None:
+        work()
+    else:
+        locker.run_ddl(transaction, work)
+
+
+def stage_writes(store: TableStore, writes: SpilledWrites, indexes: Iterable[Index], rehearsal: Rehearsal) -> None:
+    """Prepare the writes for a table that will have these indexes."""
+    steps = stage(store, writes, list(indexes), rehearsal.built)
+    rehearsal.run(f"staging rows of table {store.name}", len(writes), steps)

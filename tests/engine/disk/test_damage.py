@@ -9,6 +9,7 @@ from exdbsql.engine.disk import renewal
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.scrub import REST_S
+from exdbsql.engine.disk.sorted_files import SortedFiles
 
 PER_BLOCK = 40
 """A block has fewer of the values below."""
@@ -65,6 +66,18 @@ def test_only_the_damaged_blocks_are_lost(disk, key, places, caplog):
     assert_losses(space.pinned(), pairs, len(places))
     assert str(path) in disk.damage
     assert caplog.messages == [disk.damage]
+
+
+def test_a_view_puts_an_ingested_file_between_older_and_newer_ones(disk):
+    disk.rocks._database.set_options({"disable_auto_compactions": "true"})
+    (space := disk.new_space()).write([(key, b"old") for key in (b"a", b"b", b"c", b"d")])
+    (files := SortedFiles(disk)).add(space, [(b"b", None), (b"c", b"ingested"), (b"d", b"ingested")])
+    files.finish()
+    assert files.ingest()
+    space.write([(b"d", b"new"), (b"e", b"new")])
+    disk.flush()
+    with disk.rocks.view(b"\0", b"\xff", lambda name: True) as cursor:
+        assert cursor.read(b"\0", b"\xff", False, 9, 0)[1] == [b"old", b"ingested", b"new", b"new"]
 
 
 def test_other_files_give_current_values_only(disk):

@@ -8,6 +8,7 @@ import exdbsql
 from exdbsql.backup.salvage import salvage
 from exdbsql.engine.log.damaged_records import stretches
 from exdbsql.engine.log.wal import framed
+from exdbsql.engine.placement import settings
 
 
 def run(folder, *statements):
@@ -74,6 +75,17 @@ def test_table_files_without_their_list(folder, pattern, text):
     with salvaged(folder) as (query, losses):
         assert query("SELECT n FROM t ORDER BY n") == [(1,), (9,)]
         assert str(path) in losses
+
+
+@pytest.mark.parametrize("patterns", [["MANIFEST*"], ["MANIFEST*", "SEQUENCES"]])
+def test_an_ingested_file_keeps_its_age_without_the_manifest(folder, monkeypatch, patterns):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=10_000))
+    run(folder, "CREATE TABLE t AS SELECT generate_series(1, 900) n", "UPDATE t SET n = 1", "CHECKPOINT")
+    for pattern in patterns:
+        spoil(next(folder.rglob(pattern)))
+    with salvaged(folder) as (query, losses):
+        assert ("rows may be outdated" in losses) == ("SEQUENCES" in patterns)
+        assert "SEQUENCES" in patterns or query("SELECT sum(n) FROM t") == [(900,)]
 
 
 def test_commits_behind_lost_ones(folder):

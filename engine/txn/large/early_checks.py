@@ -1,0 +1,235 @@
+"""Checks spilled writes ahead of their commit, so that the commit only examines what others have changed since.
+
+A *proof* says that one check of the commit passes. It makes the check in batches, and then follows the changes of the
+tables that the check reads. Any change that could matter voids it. Without a proof, the commit makes the whole check, so
+only the commit reports errors, and a proof changes no outcome (R2).
+"""
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from contextlib import nullcontext
+from functools import partial
+from itertools import islice
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from exdbsql.engine.builds.builder import Rehearsal
+from exdbsql.engine.disk.spilled_map import SpilledMap
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.storage import Writes
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.foreign_key_checks import subject_of, violation_of
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Waivers
+from exdbsql.schema.base.steps import Steps
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.state import EngineState
+
+_KEYS_PER_STEP: Final = 500
+
+Tolerates = Callable[[SpilledWrites, TableStore, Writes], bool]
+"""Given the writes, a table and the former rows of its changed keys: whether a check still passes."""
+
+
+class Known(NamedTuple):
+    """What a node knows of a commit besides its writes.
+
+    Attributes:
+        waivers: see `Waivers`.
+        version: the tables that its DDL replaces have been copied up to this version.
+        snapshot: that of the transaction, on its origin.
+        passed_at: the version against which its statements have checked all constraints, or -1.
+    """
+
+    waivers: Waivers
+    version: int
+    snapshot: int | None = None
+    passed_at: int = -1
+
+
+class Check(NamedTuple):
+    """One check of some writes, which reads `tables`. It is known to pass for the version `passed_at`.
+
+    If it `scans` a table on disk for each batch, `accepts` runs without the commit lock.
+    """
+
+    subject: Hashable
+    tables: Iterable[TableStore]
+    accepts: Callable[[Writes], bool]
+    tolerates: Tolerates
+    passed_at: int = -1
+    scans: bool = False
+
+
+class Proof:
+    """Follows the tables of a check. Its methods need the commit lock.
+
+    A table that the commit's DDL replaces was copied at `version`, so its original must not change at all.
+    """
+
+    def __init__(self, database: "EngineState", check: Check, version: int) -> None:
+        committed = {table: database.tables_by_id.get(table.definition.id) for table in check.tables}
+        self._originals = [old for table, old in committed.items() if old is not None and old is not table]
+        self._journals = {table: table._new_journal() for table, old in committed.items() if old is table}
+        self._version, self._tolerates, self._is_void = version, check.tolerates, False
+        self._definitions = self._present_definitions()
+
+    def _present_definitions(self) -> list[object]:
+        return [one.dropped or (one.definition, one.checked_indexes) for one in (*self._originals, *self._journals)]
+
+    @property
+    def is_behind(self) -> bool:
+        """Whether `holds` has more than one step to take."""
+        return any(len(journal.former) > _KEYS_PER_STEP for journal in self._journals.values())
+
+    def holds(self, writes: SpilledWrites, most: int | None = None) -> bool:
+        """Whether the check still passes, as far as the next `most` changed keys of each table show."""
+        is_valid = not self._is_void and self._definitions == self._present_definitions()
+        is_valid = is_valid and all(old.changed_at <= self._version for old in self._originals)
+        self._is_void = True  # also after an error
+        for table, journal in self._journals.items():
+            former = {key: journal.former.pop(key) for key in list(islice(journal.former, most))}
+            is_valid = is_valid and journal.follows(table._followed())
+            is_valid = is_valid and (not former or self._tolerates(writes, table, former))
+        self._is_void = not is_valid
+        if not is_valid:
+            self._journals = {}
+        return is_valid
+
+
+class _Proofs:
+    """The proofs of one commit, whose tables are those of `version`."""
+
+    def __init__(self, database: "EngineState", version: int) -> None:
+        self._database, self._version = database, version
+        self._proofs: list[tuple[Proof, SpilledWrites]] = []
+
+    def prove(self, writes: SpilledWrites, check: Check) -> Steps[None]:
+        """Give the writes a proof, unless the check fails. No lock is held between the steps."""
+        lock = self._database.commit_lock
+        with lock:
+            if writes.is_proven(check.subject):
+                return
+            self._proofs.append((proof := Proof(self._database, check, self._version), writes))
+            has_passed = all(table.changed_at <= check.passed_at for table in check.tables) and check.passed_at >= 0
+        for batch in () if has_passed else writes.batches():
+            with nullcontext() if check.scans else lock:
+                if not check.accepts(batch):
+                    return
+            self.catch_up()
+            yield len(batch)
+        writes.proofs[check.subject] = proof.holds
+
+    def catch_up(self) -> None:
+        """Examine the latest changes, so that the journals stay short."""
+        for proof, writes in self._proofs:
+            while proof.is_behind:
+                with self._database.commit_lock:
+                    proof.holds(writes, _KEYS_PER_STEP)
+
+
+def check_ahead(
+    database: "EngineState",
+    links: ForeignKeyGraph,
+    written: Mapping[TableStore, Writes],
+    known: Known,
+    rehearsal: Rehearsal,
+) -> None:
+    """Prove what can be proven of the spilled writes among `written`."""
+    proofs = _Proofs(database, known.version)
+    rehearsal.follow_others = proofs.catch_up
+    for store, writes in written.items():
+        if type(writes) is SpilledWrites:
+            subject, checks = f"checking rows of table {store.name}", []
+            if known.snapshot is not None and store.is_committed:
+                checks.append(_conflict_check(store, known.snapshot))
+            for index in store.checked_indexes:
+                if index.unique or isinstance(index, ExclusionIndex):
+                    rehearsal.run(subject, len(writes), writes.build_entries(index))
+                checks.append(_index_check(store, index, writes, known.passed_at))
+            for check in *checks, *_reference_checks(links, store, written, known.waivers, known.passed_at):
+                rehearsal.run(subject, len(writes), proofs.prove(writes, check))
+
+
+def _conflict_check(store: TableStore, snapshot: int) -> Check:
+    """No commit after `snapshot` has changed a written key."""
+    return Check(
+        snapshot,
+        (store,),
+        lambda batch: not store.changed_keys(snapshot, batch),
+        lambda writes, _, former: not writes.held(former),
+        snapshot,
+    )
+
+
+def _index_check(store: TableStore, index: Index, writes: SpilledWrites, passed_at: int) -> Check:
+    """The writes fit a unique index, an exclusion constraint or the expressions of an index."""
+
+    def accepts(batch: Writes) -> bool:
+        return constraints.newest_violation(store, writes, (index,), batch) is None
+
+    version = store.changed_at
+    is_distinct = version > passed_at and index.unique and not writes.entries(index).has_repeats()
+    if is_distinct and not (store.count() or index.is_computed):
+        passed_at = version
+    return Check(index.name, (store,), accepts, partial(_keeps_apart, index), passed_at)
+
+
+def _keeps_apart(index: Index, writes: SpilledWrites, table: TableStore, former: Writes) -> bool:
+    values = map(index.value_of, filter(None, map(table.newest, former)))
+    if isinstance(index, ExclusionIndex):
+        return not any(any(writes.conflicting(index, value)) for value in values)
+    return not (index.unique and any(not index.is_null(one) and writes.keys_with(index, one, 1) for one in values))
+
+
+def _reference_checks(
+    links: ForeignKeyGraph, store: TableStore, written: Mapping[TableStore, Writes], waivers: Waivers, passed_at: int
+) -> Iterator[Check]:
+    """The spilled writes to `store` keep the foreign keys from it and to it."""
+    writes = written[store]
+    assert isinstance(writes, SpilledWrites)
+    for one in dict.fromkeys((*links.outgoing.get(store, ()), *links.incoming.get(store, ()))):
+        side = _Side(one, store, SpilledMap(writes.disk))
+        scans = one.parent is store and not (one.children or one.by_prefix or one.by_part) and one.child.is_on_disk
+        accepts = partial(side.accepts, written, waivers)
+        yield Check(subject_of(one), (one.child, *one.parent_stores), accepts, side.tolerates, passed_at, scans)
+
+
+class _Side:
+    """A foreign key, seen from the writes to one of its tables. `referenced` receives the values that they reference."""
+
+    def __init__(self, reference: Reference, store: TableStore, referenced: SpilledMap) -> None:
+        self._reference, self._referenced, self._store = reference, referenced, store
+        self._has_children = reference.child is store and reference.whole is None
+        self._knows_values = False
+
+    def accepts(self, written: Mapping[TableStore, Writes], waivers: Waivers, batch: Writes) -> bool:
+        reference, self._knows_values = self._reference, True
+        if self._has_children:
+            self._referenced.update(dict.fromkeys(map(reference.child_value, filter(None, batch.values()))).items())
+        return violation_of(reference, written, waivers.get(reference.name, ()), (self._store, batch)) is None
+
+    def tolerates(self, writes: SpilledWrites, table: TableStore, former: Writes) -> bool:
+        reference = self._reference
+        if self._has_children and table in reference.parent_stores and self._has_lost_parent(table, former):
+            return False
+        return not (reference.parent is self._store and table is reference.child and self._has_orphan(writes, former))
+
+    def _has_lost_parent(self, table: TableStore, former: Writes) -> bool:
+        reference = self._reference
+        read = (reference if table is reference.parent else reference.to_leaf(table)).parent_value
+        pairs = ((old, table.newest(key)) for key, old in former.items())
+        lost = (read(old) for old, new in pairs if old is not None and (new is None or read(new) != read(old)))
+        is_exact = self._knows_values and reference.cast is None
+        return any(not is_exact or value in self._referenced for value in lost)
+
+    def _has_orphan(self, writes: SpilledWrites, former: Writes) -> bool:
+        reference = self._reference
+        values = set(map(reference.child_value, filter(None, map(reference.child.newest, former))))
+        return bool(reference.padded) or any(
+            row is None or reference.parent_value(row) != value
+            for value in values
+            if not reference.is_null(value)
+            for row in writes.held(reference.parent_keys(value)).values()
+        )

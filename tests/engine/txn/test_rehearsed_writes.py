@@ -1,0 +1,128 @@
+"""A commit of spilled writes reads its rows before it takes the commit lock, and still notices later changes."""
+
+from contextlib import closing, nullcontext
+
+import pytest
+
+import exdbsql
+from exdbsql.engine.ddl import rehearsal
+from exdbsql.engine.disk.key_space import KeySpace
+from exdbsql.engine.disk.rocks import Rocks
+from exdbsql.engine.mvcc.disk import staged_batch
+from exdbsql.engine.placement import settings
+
+pytestmark = pytest.mark.rocksdb
+
+SCHEMA = """
+    CREATE TABLE p (id int PRIMARY KEY, name text UNIQUE, n int);
+    CREATE TABLE c (id int PRIMARY KEY, p int REFERENCES p, r int4range, EXCLUDE USING gist (r WITH &&));
+    CREATE INDEX ON p ((n + 1)) WHERE n > 5;
+    INSERT INTO p SELECT g, g::text, g FROM generate_series(1, 120) g;
+    INSERT INTO c VALUES (0, 1)
+"""
+RENAME = "UPDATE p SET name = 'n' || name, n = n % 50 WHERE id <= 100"
+PURGE = "DELETE FROM p WHERE id > 20"
+LOAD = "INSERT INTO c SELECT g, g, int4range(g, g + 1) FROM generate_series(1, 100) g"
+
+
+def run(con, script):
+    for text in filter(None, script.split(";")):
+        con.execute(text)
+
+
+@pytest.fixture
+def sessions(tmp_path, monkeypatch):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=4000))
+    monkeypatch.setattr(staged_batch, "FEW_ROWS", 0)
+    with closing(exdbsql.connect(tmp_path / "db")) as con, closing(exdbsql.connect(tmp_path / "db")) as other:
+        con.autocommit = other.autocommit = True
+        (engine := con.session.engine).is_debug = False
+        run(con, SCHEMA)
+        yield con, other
+        for store in engine.tables.values():
+            store.check()
+
+
+@pytest.fixture
+def commit(sessions, monkeypatch):
+    """Commit a script, and another one after its rehearsal. Return the number of passes over key spaces that follow."""
+    (con, other), passes, rehearse, batches = sessions, [], rehearsal.rehearse_transaction, KeySpace.batches
+
+    def commit(script, meanwhile=""):
+        def interleaved(*arguments):
+            rehearse(*arguments)
+            run(other, meanwhile)
+            passes.append(0)
+            monkeypatch.setattr(KeySpace, "batches", lambda *a, **k: passes.append(1) or batches(*a, **k))
+
+        monkeypatch.setattr(rehearsal, "rehearse_transaction", interleaved)
+        run(con, f"BEGIN ISOLATION LEVEL REPEATABLE READ; {script}; COMMIT")
+        assert passes, "nothing was rehearsed"
+        return sum(passes)
+
+    return commit
+
+
+@pytest.mark.parametrize(
+    ("script", "meanwhile"),
+    [
+        (RENAME, "INSERT INTO p VALUES (0, 'new', 7); INSERT INTO c VALUES (1, 5); DELETE FROM p WHERE id = 110"),
+        (PURGE, "INSERT INTO c VALUES (1, 5); UPDATE p SET name = 'x' WHERE id = 2"),
+        (LOAD, "UPDATE p SET n = 0 WHERE id = 5; INSERT INTO c VALUES (-1, 1, '[-5,0)')"),
+        (f"{LOAD}; CREATE INDEX ON c (p)", "DELETE FROM p WHERE id = 110"),
+        (f"{LOAD}; ALTER TABLE c ADD m int", ""),
+        ("ALTER TABLE p ADD m int; UPDATE p SET m = n; DELETE FROM p WHERE id % 3 = 0", ""),
+        ("ALTER TABLE p ADD m int; UPDATE p SET m = n WHERE id > 9; CREATE UNIQUE INDEX ON p (m)", ""),
+        ("CREATE TABLE d AS SELECT * FROM p; CREATE INDEX ON d (lower(name))", ""),
+    ],
+)
+def test_the_commit_makes_no_pass_over_its_rows(commit, script, meanwhile):
+    assert commit(script, meanwhile) == 0
+
+
+@pytest.mark.parametrize(
+    ("script", "meanwhile", "sqlstate"),
+    [
+        (RENAME, "UPDATE p SET n = 0 WHERE id = 5", "40001"),
+        (RENAME, "INSERT INTO p VALUES (0, 'n7', 7)", "23505"),
+        (RENAME, "CREATE UNIQUE INDEX ON p (n)", "23505"),
+        (RENAME, "CREATE INDEX ON p (n)", None),
+        (RENAME, "DROP INDEX p_expr_idx", None),
+        (PURGE, "INSERT INTO c VALUES (1, 50)", "23503"),
+        (LOAD, "DELETE FROM p WHERE id = 50", "23503"),
+        (f"{LOAD}; CREATE INDEX ON c (p)", "DELETE FROM p WHERE id = 50", "23503"),
+        (LOAD, "INSERT INTO c VALUES (-1, 1, '[5,7)')", "23P01"),
+        (LOAD, "DELETE FROM c", None),
+    ],
+)
+def test_changes_after_the_rehearsal_count(commit, script, meanwhile, sqlstate):
+    with pytest.raises(exdbsql.Error) if sqlstate else nullcontext() as raised:
+        commit(script, meanwhile)
+    assert (raised and raised.value.sqlstate) == sqlstate
+
+
+@pytest.mark.parametrize("ingests", [True, False])
+def test_old_and_new_readers(sessions, commit, monkeypatch, ingests):
+    query = "SELECT count(*), sum(n), (SELECT count(*) FROM p WHERE name > 'n') FROM p"
+    con, reader = sessions
+    run(reader, f"BEGIN ISOLATION LEVEL REPEATABLE READ; {query}")
+    if not ingests:
+        monkeypatch.setattr(Rocks, "ingest", lambda *_: False)
+    commit(f"{RENAME}; DELETE FROM p WHERE id > 50")
+    assert reader.execute(query).fetchone() == (120, 7260, 0)
+    assert con.execute(query).fetchone() == (50, 1225, 50)
+    assert not list(con.session.engine.disk.files.glob("staged-*"))
+
+
+def test_progress_and_cancellation(sessions, commit, monkeypatch):
+    (con, other), phases, add = sessions, [], staged_batch.SortedFiles.add
+
+    def cancelling(*arguments):
+        add(*arguments)
+        phases.extend(other.execute("SELECT phase, rows_total, pg_cancel_backend(pid) FROM exdb_ddl_progress()"))
+
+    monkeypatch.setattr(staged_batch.SortedFiles, "add", cancelling)
+    with pytest.raises(exdbsql.Error) as raised:
+        commit(PURGE)
+    assert (raised.value.sqlstate, phases[0]) == ("57014", ("staging rows of table p", 100, True))
+    assert con.execute("SELECT count(*) FROM p").fetchone() == (120,)
