@@ -25,6 +25,7 @@ from exdbsql.engine.txn.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.disk_faults import require_room
 from exdbsql.engine.txn.index_keys import CostlyKeys
+from exdbsql.engine.txn.large.publication import spill_for_commit
 from exdbsql.engine.txn.moved_rows import with_guessed_origins
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
@@ -105,6 +106,8 @@ class Database(EngineState):
             ConflictError, IntegrityError: as ``Transaction.commit`` says.
             InternalError: it changed replicated tables and the database is in a cluster.
         """
+        if self.disk.is_open:
+            spill_for_commit(transaction)
         if transaction.has_spilled:
             transaction.has_spilled = False
             with rehearsed_locally(self, transaction):

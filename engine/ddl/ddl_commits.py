@@ -460,7 +460,9 @@ def note_index_keys(database: EngineState, position: int, rows: WriteSet) -> Non
         store = database.tables_by_id[table.table_id]
         if table.keys is not None:
             database.certification.claims.remember(position, store, table.keys)
-        review_table(database, store, table.rows.values())
+        proofs = getattr(table.rows, "proofs", ())  # A rehearsal has compared the rows on this node.
+        is_compared = all(index.name in proofs for index in store.functional_indexes)
+        review_table(database, store, () if is_compared else table.rows.values())
 
 
 def abort_entry(database: EngineState, position: int, prepared: PreparedCommit | None) -> None:

@@ -4,14 +4,13 @@ The manifest is one record of RocksDB's log format, with one version edit. It se
 """
 
 import json
-import os
 import struct
 import zlib
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Final
 
-from exdbsql.schema.base.disk_sync import sync_folder
+from exdbsql.schema.base.disk_sync import sync_file, sync_folder
 
 _NAME: Final = "MANIFEST-000001"
 _LOG_NUMBER, _NEXT_FILE, _LAST_SEQUENCE, _NEW_FILE = 2, 3, 4, 100
@@ -36,7 +35,7 @@ def write_sequences(folder: Path, sequences: Mapping[str, int]) -> None:
         with (folder / SEQUENCES).open("wb") as file:
             file.write(zlib.compress(json.dumps(known).encode()))  # for its checksum
             file.flush()
-            os.fsync(file)
+            sync_file(file.fileno())
         sync_folder(folder)
 
 

@@ -5,11 +5,13 @@ files of deleted data. Against that stands the cost of a checkpoint, which write
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from time import monotonic
 from typing import Final
 
 from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.durability.table_files import obsolete_bytes
 from exdbsql.engine.log.wal import WriteAheadLog
 
@@ -19,6 +21,8 @@ IDLE_WORK_S: Final = 0.1
 
 OBSOLETE_BYTES: Final = 1 << 20
 _BUSY_OBSOLETE_SHARE: Final = 0.5
+_QUICK_FLUSH_BYTES: Final = 4 << 20
+_LONGEST_FLUSH_S: Final = 5.0
 _IDLE_TICKS: Final = 2
 _AFTER_FAILURE_S: Final = 10.0
 
@@ -31,6 +35,7 @@ class DiskSchedule:
         self._saved_s = self._begun_s = self._seen_s = self._retry_at = 0.0
         self._limit_s = BUSY_WORK_S
         self._idle_ticks = 0
+        self._flush_ends: float | None = None
         self._is_wanted = False
         self._replaced: frozenset[Path] = frozenset()
 
@@ -40,6 +45,16 @@ class DiskSchedule:
         if work_s > self._limit_s and not self._is_wanted:
             self._is_wanted, self._limit_s = work_s > self._load_s(), work_s + BUSY_WORK_S
         return self._is_wanted and monotonic() >= self._retry_at
+
+    def has_flushed(self) -> bool:
+        """Begin to flush large write buffers, and return False until that has ended. Commits would wait for it later."""
+        disk = self._disk
+        with suppress(DiskError):  # the checkpoint reports it
+            if self._flush_ends is None and disk.unflushed_bytes() > _QUICK_FLUSH_BYTES:
+                self._flush_ends = monotonic() + _LONGEST_FLUSH_S
+                disk.rocks.buffers.begin_flush()
+            return self._flush_ends is None or monotonic() > self._flush_ends or not disk.rocks.buffers.waiting()
+        return True
 
     def replaces_damage(self) -> bool:
         """Whether a checkpoint should begin because a recovery would read a damaged file."""
@@ -63,6 +78,7 @@ class DiskSchedule:
 
     def begin(self) -> None:
         """Note that a checkpoint is about to capture the state."""
+        self._flush_ends = None
         self._begun_s, self._replaced = self._disk.work_s, self._disk.damaged_files.awaiting_checkpoint
 
     def finish(self) -> None:

@@ -120,15 +120,19 @@ class CertificationHistory:
     def remember_writes(
         self, position: int, origin: int, write_set: WriteSet, stores: Mapping[int, TableStore]
     ) -> None:
-        """Like `remember`. Of staged writes, it records only the range."""
+        """Like `remember`. Of staged writes, it records only the range, unless they are few enough to list."""
         for table in write_set.tables:
             store = stores[table.table_id]
             if table.staged is None:
                 self.remember(position, origin, [(store, table.rows)])
+                continue
+            if table.staged.is_listed:  # `remember` asks of the rows only whether any is None.
+                keys = dict.fromkeys(table.rows, None if table.staged.has_deletions else (None,))
+                self.remember(position, origin, [(store, keys)])
             else:
                 self.summary.add_range(position, table.table_id, table.staged.key_range, table.staged.has_deletions)
-                if any(index.is_constraint for index in store.functional_indexes):
-                    self.claims.note_new_keys(position, table.table_id)
+            if any(index.is_constraint for index in store.functional_indexes):
+                self.claims.note_new_keys(position, table.table_id)
 
     def note(self, position: int, origin: int, store: TableStore, keys: Sequence[Key]) -> None:
         """Keep the keys of one table that an entry changed; that they were is in `touched` already."""

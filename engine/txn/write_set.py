@@ -32,6 +32,7 @@ class Staged(NamedTuple):
     key_range: KeyRange
     has_deletions: bool
     claims: Callable[[], Iterable[tuple[Writes, IndexKeys]]]
+    is_listed: bool = False
 
 
 class TableWrites:

@@ -26,6 +26,7 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
+from exdbsql.engine.txn.large.publication import spill_for_commit
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.rehearsals import rehearse_commit
@@ -305,6 +306,7 @@ class Database:
 
     def rehearse(self, transaction: Transaction) -> None:
         """Build the tables and indexes of a transaction's DDL on all nodes, ahead of its commit (R15)."""
+        spill_for_commit(transaction)
         if self.replication is None:
             rehearse_commit(self.engine, transaction)
         else:

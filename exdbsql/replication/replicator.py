@@ -45,7 +45,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.disk_faults import needs_room
-from exdbsql.engine.txn.large.publication import run_cancellable
+from exdbsql.engine.txn.large.publication import run_cancellable, spill_for_commit
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction, goes_through_log
 from exdbsql.replication import commit_ids, early_data, large_rows
@@ -459,6 +459,8 @@ class Replication:
                 self.prefer_level(LOCK_EPOCHS)
             if not self._engine.sends_keys:
                 self._activate_features(transaction)
+            if self._engine.disk.is_open:
+                spill_for_commit(transaction)
             is_spilled = transaction.has_spilled and bool((rows := OutgoingRows(transaction)).tables)
             if self.storage is not None:
                 self._require_room(transaction, rows.size() if is_spilled else 0)

@@ -69,17 +69,19 @@ class StageSender:
             NoQuorumError, ClusterStoppedError: a part was not committed.
         """
         stage_id, count, waiting = secrets.token_bytes(16), 0, deque[Sending]()
-        self._log.own_stages[stage_id] = token
+        self._log.own_stages[stage_id], position = token, self._log.position
         for number, data in enumerate(parts):
             check()
             waiting.append(self.node.send_ahead(staging_command(PART, stage_id, number, data)))
             count += 1
             if number == 0 or len(waiting) == WAITING_PARTS:
                 self._wait(stage_id, waiting.popleft(), check)
-            if count % LAG_PARTS == 0:
+            # The commits of a member's clients also queue behind the parts that it has yet to apply.
+            if self._log.position != position or count % LAG_PARTS == 0:
                 status = self.node.status()
+                members = status.awaited if count % LAG_PARTS else status.present
                 with suppress(ClusterError), blocking():
-                    self.node.wait_applied_everywhere(LAG_S, status.present - status.sites)
+                    self.node.wait_applied_everywhere(LAG_S, members - status.sites)
         for sending in waiting:
             self._wait(stage_id, sending, check)
         return stage_id, count

@@ -3,6 +3,7 @@
 Part 0 is the transaction's dictionary, so a node can index rows whose table does not exist yet. Each further part has
 batches, which are write sets of one table with the claims of their rows. No key is in two batches. The last entry has
 the rest of the commit, and an *outline* of each staged table: its id, its `KeyRange` and whether it deletes rows.
+From feature level 4, a further field can ask the history to list its keys.
 
 A node decodes parts as they arrive. The result is a cache, which it makes again after a restart or a snapshot.
 """
@@ -15,6 +16,7 @@ from time import sleep
 from typing import Any, Final
 
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.disk.changed_keys import LISTED_KEYS
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.table import TableStore
@@ -38,7 +40,8 @@ from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types.codec import pack, unpack
 
 PART_BYTES: Final = 256 << 10
-"""A part ends with the batch that reaches this size."""
+PART_BATCHES: Final = 2
+"""A part ends with the batch that reaches one of these limits. Other commits wait while a node decodes it."""
 
 DECODED_AT_ONCE: Final = 3
 """A node that has lost its cache catches up by decoding so many parts for each new one."""
@@ -59,7 +62,7 @@ class OutgoingRows:
             for store, writes in changes_of(transaction)
             if store.kind is REPLICATED and isinstance(writes, SpilledWrites)
         }
-        self.sent_rows = 0
+        self.sent_rows, self._has_level_4 = 0, transaction._database.has_level_4
         self.stage = b"", 0
         self._dictionary, self._snapshot = transaction.below, transaction.snapshot
         self._indexes = {store: store.functional_indexes for store in self.tables}
@@ -76,7 +79,7 @@ class OutgoingRows:
         batches: list[bytes] = []
         for batch in self._batches():
             batches.append(batch)
-            if sum(map(len, batches)) >= PART_BYTES:
+            if sum(map(len, batches)) >= PART_BYTES or len(batches) == PART_BATCHES:
                 yield pack(batches)
                 batches = []
         if batches:
@@ -109,7 +112,8 @@ class OutgoingRows:
                 raise constraints.missing_table_conflict(store.name)
         tables = tuple(map(without_spilled_rows, write_set.tables))
         rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers)
-        return rest.to_bytes(), [[table_id, *keys, deletes] for table_id, (keys, deletes) in self._outlines.items()]
+        listed = [True] if sum(map(len, self.tables.values())) <= LISTED_KEYS and self._has_level_4() else []
+        return rest.to_bytes(), [[one, *keys, deletes, *listed] for one, (keys, deletes) in self._outlines.items()]
 
 
 def without_spilled_rows(table: TableWrites) -> TableWrites:
@@ -202,7 +206,7 @@ def add_staged_rows(rest: WriteSet, outlines: list[Any], stage: Stage, writes: M
     tables = {table.table_id: table for table in rest.tables}
     for outline in outlines:
         match outline:
-            case [int(table_id), bytes(low), bytes(high), bool(are_new), bool(deletes)] if (
+            case [int(table_id), bytes(low), bytes(high), bool(are_new), bool(deletes), *listed] if (
                 table_id in tables and table_id in writes
             ):
                 table, rows = tables[table_id], writes[table_id]
@@ -211,6 +215,7 @@ def add_staged_rows(rest: WriteSet, outlines: list[Any], stage: Stage, writes: M
                 elif isinstance(table.rows, MovingWrites):
                     rows = MovingWrites(rows, table.rows.origins)
                 table.rows = rows
-                table.staged = Staged(KeyRange(low, high, are_new), deletes, partial(_claims_in, stage, table_id))
+                claims = partial(_claims_in, stage, table_id)
+                table.staged = Staged(KeyRange(low, high, are_new), deletes, claims, bool(listed))
             case _:
                 raise ProtocolError("the parts of a staged commit do not match its tables")

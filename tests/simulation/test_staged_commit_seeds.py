@@ -144,6 +144,8 @@ class RehearsingMachine(StagingMachine):
 
     schema = StagingMachine.schema + "CREATE INDEX ON pet (owner); CREATE INDEX ON person (name);"
 
+    level = large_rows.ROW_PIECES
+
     def __init__(self, board, node_id):
         super().__init__(node_id)
         self._board, self.rehearsed = board, 0

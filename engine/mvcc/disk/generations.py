@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping
 from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
-from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys, ChangedKeys
+from exdbsql.engine.mvcc.disk.changed_keys import LISTED_KEYS, BulkKeys, ChangedKeys
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.snapshots import Readers
 from exdbsql.engine.mvcc.storage import NEWEST
@@ -55,7 +55,7 @@ def changed_keys(newest: "Contents", snapshot: int, among: Collection[Key] | Non
 def has_bulk_change_after(newest: "Contents", snapshot: int) -> bool:
     """Whether a large commit or a replacement of all rows has followed a snapshot."""
     return any(one.is_replaced and one.end > snapshot for one in newest.past) or any(
-        isinstance(one, BulkKeys) and one.latest > snapshot for one in newest.changes
+        isinstance(one, BulkKeys) and one.latest > snapshot and one.size > LISTED_KEYS for one in newest.changes
     )
 
 

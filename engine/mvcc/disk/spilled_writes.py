@@ -20,7 +20,7 @@ from collections.abc import (
 from copy import copy
 from itertools import accumulate, chain, compress, islice
 from operator import add, itemgetter
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, Protocol, cast
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
@@ -55,6 +55,14 @@ _MOST_LISTED: Final = 100_000
 _payload: Final = itemgetter(slice(len(FIRST_TAG), None))
 
 
+class Proof(Protocol):
+    """Shows that a check of the commit passes (:mod:`exdbsql.engine.txn.large.early_checks`)."""
+
+    def holds(self, writes: "SpilledWrites") -> bool: ...
+
+    def close(self) -> None: ...
+
+
 class SpilledWrites(MutableMapping[Key, Row | None]):
     """Maps keys to rows, or to None for a deletion. It iterates over the rows and then the deletions, in key order.
 
@@ -68,7 +76,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         changes: counts the calls that have changed it.
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
         staged: what a rehearsal has prepared for the commit, or None.
-        proofs: the checks of the commit that it has made, by subject (:mod:`exdbsql.engine.txn.large.early_checks`).
+        proofs: the checks of the commit that it has made, by subject.
         application: applies the writes, once their commit has begun to do so.
     """
 
@@ -84,7 +92,7 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         self._highest = b""  # No key above it was ever written, which saves a load in key order all lookups.
         self._form: tuple[bytes, tuple[int, ...]] | None = None
         self._entries: list[SpilledEntries] = []
-        self.proofs: dict[object, Callable[[SpilledWrites], bool]] = {}
+        self.proofs: dict[object, Proof] = {}
         self._last: Writes = {}  # The checks of a statement read the batch that it has just written.
         self._unchanged: dict[int, KeySpace] = {}  # Copies share the writable handles until the first change.
         self._unfinished: list[tuple[KeySpace, list[tuple[bytes, bytes | None]]]] = []
@@ -108,9 +116,9 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         rows = self.codec.decode_many(list(map(_payload, datas)), columns)
         return rows if self._key_of else [row[:-1] for row in rows]
 
-    def by_key(self, datas: Iterable[bytes]) -> dict[Key, Any]:
-        """Return stored rows by their keys."""
-        rows = self.codec.decode_many(list(map(_payload, datas)))
+    def by_key(self, datas: Iterable[bytes], columns: Columns = None) -> dict[Key, Any]:
+        """Like `decode`, by key."""
+        rows = self.codec.decode_many(list(map(_payload, datas)), columns)
         if self._key_of is None:
             return {row[-1]: row[:-1] for row in rows}
         return dict(zip(map(self._key_of, rows), rows, strict=True))
@@ -167,7 +175,11 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
             yield dict.fromkeys(map(unpack_tuples, datas))
 
     def __iter__(self) -> Iterator[Key]:
-        return chain.from_iterable(self.batches())
+        columns = frozenset(self._form[1]) if self._form and self._form[1] else None
+        for _, datas in self.rows.batches():
+            yield from self.by_key(datas, columns)
+        for _, datas in self.deleted.batches() if self.deletions else ():
+            yield from map(unpack_tuples, datas)
 
     def items(self) -> ItemsView[Key, Row | None]:
         return _Items(self)
@@ -344,16 +356,18 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
 
     def is_proven(self, subject: object) -> bool:
         """Whether a check is known to pass. The caller holds the commit lock."""
-        holds = self.proofs.get(subject)
-        return holds is not None and holds(self)
+        proof = self.proofs.get(subject)
+        return proof is not None and proof.holds(self)
 
     def forget_proofs(self) -> None:
         """Stop following other commits."""
-        self.proofs = {}
+        for proof in list(self.proofs.values()):
+            proof.close()
 
     def drop_derived(self) -> None:
         """Free all but the writes."""
-        self._entries, self._last, self.staged, self.proofs = [], {}, None, {}
+        self._entries, self._last, self.staged = [], {}, None
+        self.forget_proofs()
 
     # Logs and checkpoints
 

@@ -19,6 +19,7 @@ from exdbsql.engine.disk.rocks import BATCH_BYTES
 from exdbsql.engine.disk.sorted_files import SortedFiles
 from exdbsql.engine.mvcc.builds.build import Build
 from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild
+from exdbsql.engine.mvcc.disk.changed_keys import LISTED_KEYS
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.layouts import FIRST_TAG
 from exdbsql.engine.mvcc.disk.spilled_entries import SpilledEntries
@@ -31,6 +32,8 @@ from exdbsql.schema.base.steps import Steps
 
 FEW_ROWS: Final = 500
 """The commit writes so many narrow rows in less time than an ingestion takes."""
+
+_JOURNALED_BYTES: Final = 8 << 20
 
 _Pairs = list[tuple[bytes, bytes | None]]
 
@@ -186,9 +189,18 @@ class StagedBatch:
 
     def apply(self, store: DiskStore, version: int, writes: SpilledWrites) -> None:
         """Change the table. A repetition finishes an interrupted call."""
-        if store._contents is self._ended:
-            store.begin_bulk(version, writes)
+        # Builds can follow a commit of medium size. After a larger one they start again.
+        is_journaled = len(writes) <= LISTED_KEYS and self._freed_bytes + writes.size <= _JOURNALED_BYTES
+        if (ended := store._contents) is self._ended:
+            contents = ended.fork()
+            if is_journaled:
+                writes.forget_proofs()  # Their journals need not record these writes.
+                store.table._journals.note(writes)
+                contents.lineage = ended.lineage
+            store._begin_generation(version, contents, writes)
         store.attach()
+        if is_journaled:
+            store.table._journals.redirect(self._ended, store._contents)
         if self._files is None or not self._files.ingest():
             for space, pairs in self._changes(writes):
                 space.write(pairs)

@@ -63,7 +63,7 @@ class Check(NamedTuple):
 
 
 class Proof:
-    """Follows the tables of a check. Its methods need the commit lock.
+    """Follows the tables of a check. The constructor and `holds` need the commit lock.
 
     A table that the commit's DDL replaces was copied at `version`, so its original must not change at all.
     """
@@ -83,18 +83,23 @@ class Proof:
         """Whether `holds` has more than one step to take."""
         return any(len(journal.former) > _KEYS_PER_STEP for journal in self._journals.values())
 
+    def close(self) -> None:
+        """Stop following the tables."""
+        self._is_void, self._journals, self._originals, self._tolerates = True, {}, [], lambda *_: False
+
     def holds(self, writes: SpilledWrites, most: int | None = None) -> bool:
         """Whether the check still passes, as far as the next `most` changed keys of each table show."""
+        journals, originals = self._journals, self._originals  # `close` takes no lock
         is_valid = not self._is_void and self._definitions == self._present_definitions()
-        is_valid = is_valid and all(old.changed_at <= self._version for old in self._originals)
+        is_valid = is_valid and all(old.changed_at <= self._version for old in originals)
         self._is_void = True  # also after an error
-        for table, journal in self._journals.items():
+        for table, journal in journals.items():
             former = {key: journal.former.pop(key) for key in list(islice(journal.former, most))}
             is_valid = is_valid and journal.follows(table._followed())
             is_valid = is_valid and (not former or self._tolerates(writes, table, former))
         self._is_void = not is_valid
         if not is_valid:
-            self._journals = {}
+            self.close()
         return is_valid
 
 
@@ -116,10 +121,11 @@ class _Proofs:
         for batch in () if has_passed else writes.batches():
             with nullcontext() if check.scans else lock:
                 if not check.accepts(batch):
+                    proof.close()
                     return
             self.catch_up()
             yield len(batch)
-        writes.proofs[check.subject] = proof.holds
+        writes.proofs[check.subject] = proof
 
     def catch_up(self) -> None:
         """Examine the latest changes, so that the journals stay short."""

@@ -1,7 +1,7 @@
 """Does the long work of a commit with spilled writes before it takes the commit lock."""
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.builds.builder import Rehearsal
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
@@ -9,10 +9,34 @@ from exdbsql.engine.mvcc.disk.staged_batch import stage
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.placement.sizes import added_bytes
+from exdbsql.engine.txn.large.spilling import spill_table
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
+
+
+MOST_UNSTAGED: Final = 10_000
+"""A commit writes at most so many rows and index entries on disk under the commit lock."""
+
+_COPIED_PER_WRITTEN: Final = 10
+"""An altered table with spilled writes is copied. That is worth it for up to so many rows for each written one."""
+
+
+def spill_for_commit(transaction: "Transaction") -> None:
+    """Spill the writes to tables on disk that fit in memory, but would keep the commit lock for long."""
+    total = 0
+    for store, overlay in transaction.by_table.items():
+        if store.is_on_disk and type(overlay.writes) is not SpilledWrites:
+            total += (cost := len(overlay.writes) * (1 + len(store.indexes)))
+            if total > MOST_UNSTAGED and _may_stage(transaction._database, store, len(overlay.writes)):
+                spill_table(transaction, store)
+                total -= cost
+
+
+def _may_stage(database: "EngineState", store: TableStore, rows: int) -> bool:
+    """Below feature level 4, certification would keep only the range of the keys, and so abort other commits."""
+    return database.has_level_4() and (store.is_committed or store.count() < _COPIED_PER_WRITTEN * rows)
 
 
 def must_move(database: "EngineState", store: TableStore, writes: SpilledWrites) -> bool:

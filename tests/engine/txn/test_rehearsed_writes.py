@@ -1,5 +1,6 @@
 """A commit of spilled writes reads its rows before it takes the commit lock, and still notices later changes."""
 
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, nullcontext
 
 import pytest
@@ -34,6 +35,7 @@ def run(con, script):
 def sessions(tmp_path, monkeypatch):
     monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=4000))
     monkeypatch.setattr(staged_batch, "FEW_ROWS", 0)
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 50)
     with closing(exdbsql.connect(tmp_path / "db")) as con, closing(exdbsql.connect(tmp_path / "db")) as other:
         con.autocommit = other.autocommit = True
         (engine := con.session.engine).is_debug = False
@@ -53,7 +55,7 @@ def commit(sessions, monkeypatch):
             rehearse(*arguments)
             run(other, meanwhile)
             passes.append(0)
-            monkeypatch.setattr(KeySpace, "batches", lambda *a, **k: passes.append(1) or batches(*a, **k))
+            monkeypatch.setattr(KeySpace, "batches", lambda *a, **k: (passes.append(1) or b for b in batches(*a, **k)))
 
         monkeypatch.setattr(rehearsal, "rehearse_transaction", interleaved)
         run(con, f"BEGIN ISOLATION LEVEL REPEATABLE READ; {script}; COMMIT")
@@ -119,7 +121,9 @@ def test_progress_and_cancellation(sessions, commit, monkeypatch):
 
     def cancelling(*arguments):
         add(*arguments)
-        phases.extend(other.execute("SELECT phase, rows_total, pg_cancel_backend(pid) FROM exdb_ddl_progress()"))
+        query = "SELECT phase, rows_total, pg_cancel_backend(pid) FROM exdb_ddl_progress()"
+        with ThreadPoolExecutor() as threads:
+            phases.extend(threads.submit(other.execute, query).result())
 
     monkeypatch.setattr(staged_batch.SortedFiles, "add", cancelling)
     with pytest.raises(exdbsql.Error) as raised:

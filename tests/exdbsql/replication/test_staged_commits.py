@@ -80,7 +80,9 @@ def paused_load(made, monkeypatch, con, text=LOAD):
             resume.set()
 
 
-def test_ddl_and_several_tables_commit_as_one(made):
+@pytest.mark.parametrize("listed", [0, 2 * ROWS])
+def test_ddl_and_several_tables_commit_as_one(made, monkeypatch, listed):
+    monkeypatch.setattr(staged_rows, "LISTED_KEYS", listed)
     con = made.connect(1)
     for text in (
         "BEGIN",
@@ -95,7 +97,7 @@ def test_ddl_and_several_tables_commit_as_one(made):
     assert count(made) == count(made, "child") == ROWS
     assert everywhere(made, "SELECT id FROM child WHERE upper(name) = 'NAME 7'") == (7,)
     assert con.execute("SELECT * FROM l").fetchall() == [(1,)]
-    assert {database.engine.stats()["certification_keys"] for database in made.databases.values()} == {0}
+    assert {database.engine.stats()["certification_keys"] for database in made.databases.values()} == {listed}
     for text in ("BEGIN", "TRUNCATE t, child", f"{LOAD} WHERE i > 10", "COMMIT", "UPDATE t SET id = -id"):
         con.execute(text)
     assert everywhere(made, "SELECT count(*), max(id) FROM t") == (ROWS - 10, -11)
