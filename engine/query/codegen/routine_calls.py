@@ -9,13 +9,15 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.deferral import on_first_use
+from exdbsql.engine.query.codegen.memo import MOST
 from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Param
+from exdbsql.engine.query.ir.expressions import Call, Clock, Column, Const, Param
 from exdbsql.engine.query.ir.plan import AggregateCall, Scan, walk
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import evaluated_parts, is_volatile
 from exdbsql.engine.query.runtime.routines import Callee, RoutineAggregate
 from exdbsql.schema.model.partition_tree import with_partitions
+from exdbsql.schema.types.sql_types import BOOLEAN, UUID
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
@@ -33,6 +35,11 @@ def use_statement_reads(module: Module, bound: BoundStatement) -> None:
 def call_code(compiler: ExpressionCompiler, call: Call) -> str:
     """Source of the call of a routine. A stable call that reads no row runs again only after a change of settings."""
     module = compiler.module
+    if module.folds and _is_test_of_keys(call):
+        memo = on_first_use(module, "memo", lambda body: "{}", per_settings=module.follows_settings(call))
+        key = f"({', '.join(compiler.value(arg) for arg in call.args if type(arg) is Column)})"
+        keep = module.bind("memoized", _memoized)
+        return f"({memo}[{key}] if {key} in {memo} else {keep}({memo}, {key}, {_each_call(compiler, call)}))"
     if not module.folds or is_volatile(call) or not all(isinstance(p, (Call, Param, Const, Clock)) for p in walk(call)):
         return _each_call(compiler, call)
     if call not in module.subqueries:
@@ -43,6 +50,19 @@ def call_code(compiler: ExpressionCompiler, call: Call) -> str:
             per_settings=module.follows_settings(call),
         )
     return module.subqueries[call]
+
+
+def _is_test_of_keys(call: Call) -> bool:
+    """Whether a stable SQL function tests identifiers, as ``is_member(tenant_id)`` does in a policy."""
+    varying = [arg for arg in call.args if not isinstance(arg, (Const, Param))]
+    if not (varying and call.routine and call.routine.routine.language == "sql" and call.type == BOOLEAN):
+        return False
+    are_keys = all(type(arg) is Column and (arg.known_type.is_integer or arg.type == UUID) for arg in varying)
+    return are_keys and not (is_volatile(call) or call.routine.routine.returns_set)
+
+
+def _memoized(memo: dict[object, object], key: object, result: object) -> object:
+    return memo.setdefault(key, result) if len(memo) < MOST else result
 
 
 def _each_call(compiler: ExpressionCompiler, call: Call) -> str:
