@@ -101,6 +101,8 @@ def jsonb_contained(document: Jsonb, other: Jsonb) -> bool:
 
 
 def _contains(a: Any, b: Any) -> bool:
+    if type(b) is str:
+        return isinstance(a, str) and a == b
     if isinstance(b, dict):
         return isinstance(a, dict) and all(k in a and _contains(a[k], v) for k, v in yielding(b.items()))
     if isinstance(b, list):

@@ -19,9 +19,9 @@ from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_div
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled, regular_expression
 from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.base.overrides import overridable
-from exdbsql.schema.base.preemption import yielding
+from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
-from exdbsql.schema.types.jsonpath_syntax import Node, is_predicate, parse_path
+from exdbsql.schema.types.jsonpath_syntax import Node, parse_path
 from exdbsql.schema.values.jsonb import Jsonb, kind
 
 _MEMBER_NOT_FOUND: Final = "2203A"
@@ -56,10 +56,8 @@ class PathRun:
 
     def items(self, node: Node, current: Any) -> Iterator[Any]:
         """The items that an expression gives."""
-        if is_predicate(node):
-            yield self.truth(node, current)
-            return
-        yield from _EVALUATORS[node[0]](self, node, current)
+        evaluate = _EVALUATORS.get(node[0])
+        return evaluate(self, node, current) if evaluate else map(self.truth, (node,), (current,))
 
     def _value(self, node: Node, current: Any) -> Iterator[Any]:
         yield node[1]
@@ -82,15 +80,17 @@ class PathRun:
 
     def _unwrapped(self, node: Node, current: Any) -> Iterator[Any]:
         """The items, in lax mode the elements in the place of an array."""
-        for item in yielding(self.items(node, current)):
+        for item in self.items(node, current):
+            if preempted:
+                give_way()
             if isinstance(item, list) and not self.strict:
-                yield from item
+                yield from yielding(item)
             else:
                 yield item
 
     def _member(self, node: Node, current: Any) -> Iterator[Any]:
         _, inner, name = node
-        for item in yielding(self._unwrapped(inner, current)):
+        for item in self._unwrapped(inner, current):
             if isinstance(item, dict):
                 if name in item:
                     yield item[name]
@@ -155,7 +155,7 @@ class PathRun:
             self.forgiving -= 1
 
     def _filter(self, node: Node, current: Any) -> Iterator[Any]:
-        for item in yielding(self._unwrapped(node[1], current)):
+        for item in self._unwrapped(node[1], current):
             if self.truth(node[2], item) is True:
                 yield item
 
@@ -174,7 +174,7 @@ class PathRun:
                     raise _error("jsonpath item method .size() can only be applied to an array", _ARRAY_NOT_FOUND)
                 yield len(item) if isinstance(item, list) else 1
         else:
-            for item in yielding(self._unwrapped(inner, current)):
+            for item in self._unwrapped(inner, current):
                 yield apply_method(name, args, item, self.uses_zone)
 
     def _keyvalue(self, node: Node, current: Any) -> Iterator[Any]:
@@ -185,7 +185,7 @@ class PathRun:
             yield from ({"id": number, "key": key, "value": value} for key, value in item.items())
 
     def _sign(self, node: Node, current: Any) -> Iterator[Any]:
-        for item in yielding(self._unwrapped(node[2], current)):
+        for item in self._unwrapped(node[2], current):
             if not is_number(item):
                 raise _error(f"operand of unary jsonpath operator {node[1]} is not a numeric value", _NUMBER_NOT_FOUND)
             yield negated(item) if node[1] == "-" else item
@@ -308,6 +308,8 @@ def _normal(number: Any) -> Any:
 
 
 def _compared(op: str, a: Any, b: Any, uses_zone: bool) -> bool | None:
+    if type(a) is type(b) and type(a) in (int, str):
+        return _ordered(op, a, b)
     if a is None or b is None:
         if a is None and b is None:
             return op in ("==", "<=", ">=")

@@ -14,7 +14,9 @@ from exdbsql.schema.types.value_size import (
     INTEGER_BYTES,
     memory_size,
 )
+from exdbsql.schema.values.document_sharing import MOST_MEMBERS
 from exdbsql.schema.values.enum_value import EnumValue
+from exdbsql.schema.values.jsonb import Jsonb
 
 FEW_ROWS: Final = 8
 """Fewer rows are not measured, and never spill."""
@@ -23,6 +25,8 @@ _CHUNK_ROWS: Final = 128
 _CHUNKS_PER_AREA: Final = 16
 _AREAS_PER_STATEMENT: Final = 8
 _OBJECT_BYTES: Final = 56
+_DOCUMENT_BYTES: Final = 160
+_MEMBER_BYTES: Final = 72
 _FIXED_BYTES: Final[dict[type, int]] = {**FIXED_BYTES, int: INTEGER_BYTES, EnumValue: 0}
 
 Chunk = tuple[list[Any], int]
@@ -87,6 +91,11 @@ def estimated_bytes(values: Sequence[Any]) -> int:
         return (8 + _FIXED_BYTES[kind]) * len(values)
     if kind is Decimal:
         return 8 * len(values) + sum(map(Decimal.__sizeof__, [one for one in values if one is not None]))
+    if kind is Jsonb and all(parts := [one is not None and one.members() for one in values]):
+        keys, nodes = zip(*parts, strict=True)
+        if max(map(len, keys)) <= MOST_MEMBERS:
+            size = _MEMBER_BYTES * sum(map(len, keys)) + estimated_bytes(list(map("".join, keys)))
+            return size + _DOCUMENT_BYTES * len(values) + sum(map(estimated_bytes, zip_longest(*nodes)))
     if kind is tuple:
         return _OBJECT_BYTES * len(values) + sum(map(estimated_bytes, zip_longest(*filter(None, values))))
     if kind is bytes or (kind is str and all(map(str.isascii, filter(None, values)))):
