@@ -19,6 +19,24 @@ SHORT_RANGE: Final = 128
 """The greatest limit of a short read."""
 
 
+class FilteredColumns(frozenset[int]):
+    """The columns of a table scan, which may omit the rows that fail a filter.
+
+    Attributes:
+        tested: the columns that the filter reads.
+        select: returns the rows that pass. It has no effects and cannot fail.
+    """
+
+    tested: frozenset[int]
+    select: Callable[[list[Row]], list[Row]]
+
+    def where(self, tested: frozenset[int], select: Callable[[list[Row]], list[Row]]) -> "FilteredColumns":
+        """Return a copy with a filter."""
+        made = FilteredColumns(self)
+        made.tested, made.select = tested, select
+        return made
+
+
 class Shortcuts(Protocol):
     """Short reads and caches."""
 

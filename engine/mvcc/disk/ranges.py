@@ -13,6 +13,7 @@ from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.layouts import Columns
 from exdbsql.engine.mvcc.disk.stored_columns import join
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.shortcuts import FilteredColumns
 from exdbsql.engine.mvcc.storage import NEWEST
 from exdbsql.engine.mvcc.versions import Key, Row
 
@@ -46,8 +47,14 @@ def stretches(
 
     Values outside `columns` may be None, and a stretch may then exceed its size. It needs entries and keys only `with_keys`.
     """
+    matched = 0  # The filter is tried ever more rarely while it omits nothing.
     while True:
-        stretch = read_stretch(contents, index, snapshot, bounds, size, reverse, columns, with_keys)
+        stretch = None
+        if isinstance(columns, FilteredColumns) and size >= _LONG_READ and (matched := matched + 1).bit_count() == 1:
+            _, _, rows, rest = read_stretch(contents, index, snapshot, bounds, size, reverse, columns.tested, False)
+            if not columns.select(rows):
+                stretch, matched = Stretch([], [], [], rest), 0
+        stretch = stretch or read_stretch(contents, index, snapshot, bounds, size, reverse, columns, with_keys)
         yield stretch
         if stretch.rest is None:
             return

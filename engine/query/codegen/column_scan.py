@@ -9,6 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.shortcuts import FilteredColumns
+from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
+from exdbsql.engine.query.codegen.harmless import PLAIN
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
@@ -71,6 +74,24 @@ def enter(found: ColumnScan, frame: Frame) -> tuple[list[str], list[str]]:
     frame.env[found.scan.rel] = ", ".join(variables)
     source = lists[0] if len(lists) == 1 else f"zip({', '.join(lists)})"
     return [f"for {', '.join(variables)} in {source}"], variables
+
+
+def scanned_columns(scan: Scan, compiler: ExpressionCompiler) -> str:
+    """Source of the columns that a full scan decodes on disk. It tests simple filters before it decodes the others."""
+    module = compiler.module
+    every = frozenset(range(len(module.database.table(scan.table).definition.columns)))
+    columns = module.used_columns.get(scan.rel, every)
+    simple = [
+        one for one in scan.filters if used_rels(one) == {scan.rel} and all(isinstance(p, PLAIN) for p in walk(one))
+    ]
+    tested = frozenset(part.index for part in walk(tuple(simple)) if isinstance(part, Column))
+    if not (module.reads_disk and simple and tested < columns):
+        return module.constant(columns)
+    row = module.name("row")
+    inner = ExpressionCompiler(Frame(module, module.root.lines, {scan.rel: row}), compiler.subqueries)
+    select = f"lambda rows: [{row} for {row} in rows if {' if '.join(map(inner.true, simple))}]"
+    where = module.bind("filtered_columns", FilteredColumns(columns).where)
+    return module.root.assign("columns", f"{where}({module.constant(tested)}, {select})")
 
 
 def bare_columns(exprs: Sequence[Expr], rel: int) -> list[int] | None:

@@ -22,6 +22,7 @@ from exdbsql.engine.query.ir.plan import walk
 
 HARMLESS: Final = (Column, Param, Const, Compare, Logical, Not, IsNull)
 """Expressions that cannot fail and look at nothing but rows and parameters."""
+PLAIN: Final = (*HARMLESS, InList, ParamList)
 
 _ARITHMETIC: Final = re.compile(r"\(\{0\} [-+*] \{1\}\)|\(-\{0\}\)")
 
@@ -32,7 +33,7 @@ def is_harmless(parts: Any) -> bool:
         if isinstance(part, Call):
             if not _ARITHMETIC.fullmatch(part.template) or part.names:
                 return False
-        elif isinstance(part, Expr) and not isinstance(part, (*HARMLESS, InList, ParamList)):
+        elif isinstance(part, Expr) and not isinstance(part, PLAIN):
             return False
     return True
 

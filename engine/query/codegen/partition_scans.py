@@ -12,6 +12,7 @@ from typing import Any
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.partitions.tree import Leaf, tree_of
+from exdbsql.engine.query.codegen.column_scan import scanned_columns
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.index_reads import Demand, IndexReads, index_of
 from exdbsql.engine.query.codegen.module import Module
@@ -66,18 +67,20 @@ class PartitionScan:
 
     def _read(self, paths: dict[Leaf, Any]) -> str:
         module, (first, path) = self._module, next(iter(paths.items()))
-        columns = None if any(leaf.to_root for leaf in paths) else module.used_columns.get(self._scan.rel)
+        is_converted = any(leaf.to_root for leaf in paths)
+        columns = None if is_converted else module.used_columns.get(self._scan.rel)
         if path is not None and not isinstance(path, p.HashAccess):
             reads = _LeafReads(module, self._compiler, first.table.name, self._demand, self._scan.keyed, columns, paths)
             return reads.source(path)
+        scanned = "None" if is_converted else scanned_columns(self._scan, self._compiler)
         if self._scan.keyed and module.reads_disk:
-            rows = f"{module.reader}.scan_in_batches(leaf.store, {module.constant(columns)}, True)"
+            rows = f"{module.reader}.scan_in_batches(leaf.store, {scanned}, True)"
             return f"map(itemgetter(-1, slice(-1)), {rows})"
         if self._scan.keyed:
             return f"{module.reader}.items(leaf.store)"
         if self._demand.count and module.reader == "txn" and not module.reads_disk:
             return f"{module.bind('scan_lazily', scan_lazily)}(txn, leaf.store)"
-        return f"{module.reader}.scan_in_batches(leaf.store, {module.constant(columns)})"
+        return f"{module.reader}.scan_in_batches(leaf.store, {scanned})"
 
 
 @lazy_dataclass()

@@ -7,6 +7,7 @@ from itertools import takewhile
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.mvcc.term_search import Matches, StreamedMatches
+from exdbsql.engine.query.codegen.column_scan import scanned_columns
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.index_reads import Demand, IndexReads, key_of
 from exdbsql.engine.query.codegen.module import Frame, Module
@@ -197,7 +198,7 @@ class ScanCompiler:
     def _one_pass(self, plan: Scan) -> str:
         """Source of the iterable of a loop over a whole table. It is a bare variable only if it is a list."""
         if (module := self.module).reads_disk:
-            columns = module.constant(module.used_columns.get(plan.rel))
+            columns = scanned_columns(plan, self.streams.expressions(module.root))
             call = f"{module.reader}.scan_in_batches({module.store(plan.table)}, {columns}, {plan.keyed})"
             return f"iter({module.root.assign(f'rows_{plan.alias}', call)})"
         if plan.keyed:

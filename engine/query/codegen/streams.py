@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.deferral import computed_per_settings, must_wait, on_first_use, only_if
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
-from exdbsql.engine.query.codegen.harmless import HARMLESS
+from exdbsql.engine.query.codegen.harmless import PLAIN
 from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame, Module, append_to_lists
 from exdbsql.engine.query.codegen.nearest import threshold_clauses
@@ -21,7 +21,7 @@ from exdbsql.engine.query.codegen.scans import ScanCompiler
 from exdbsql.engine.query.codegen.sets import SetCompiler
 from exdbsql.engine.query.codegen.windows import WindowCompiler
 from exdbsql.engine.query.codegen.yield_points import with_yield_points
-from exdbsql.engine.query.ir.expressions import Expr, InList, ParamList
+from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     CteScan,
@@ -51,8 +51,6 @@ from exdbsql.schema.base.recursion import recursive
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
-
-_PLAIN: Final = (*HARMLESS, InList, ParamList)
 
 
 class StreamCompiler:
@@ -129,7 +127,7 @@ class StreamCompiler:
         """``if`` clauses. Those that call nothing come first, because they are cheap and cannot fail."""
         compiler = self.expressions(frame)
         if len(conditions) > 1:
-            conditions = sorted(conditions, key=lambda c: not all(isinstance(part, _PLAIN) for part in walk(c)))
+            conditions = sorted(conditions, key=lambda c: not all(isinstance(part, PLAIN) for part in walk(c)))
         return [f"if {compiler.true(c)}" for c in conditions]
 
     def joined(self, clauses: list[str]) -> str:

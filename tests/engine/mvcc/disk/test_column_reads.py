@@ -41,6 +41,7 @@ QUERIES = [
     "SELECT sum(id), sum(c) FROM {t} WHERE abs(a) = 2",
     "SELECT * FROM {t} ORDER BY id DESC",
     "SELECT sum(a), sum(c) FROM {t}",
+    "SELECT * FROM {t} WHERE b IN ({n}, 7) OR c > 10 ORDER BY id + 0",
 ]
 CHANGES = [
     "UPDATE {t} SET c = c + 1.0 WHERE id = {n}",
@@ -137,6 +138,13 @@ def test_a_commit_evicts_only_what_it_changes(connect, monkeypatch):
     for column, expected in ("b", 0), ("c", 1):
         both(con, "SELECT sum({column}) FROM {t}", column=column)
         assert len(reads) == expected
+
+
+def test_a_scan_decodes_other_columns_only_near_the_rows_that_pass(connect, monkeypatch):
+    con, decoded, read = filled(connect()), [], ranges.read_columns
+    monkeypatch.setattr(ranges, "read_columns", lambda *arguments: decoded.append(arguments[-1]) or read(*arguments))
+    both(con, "SELECT * FROM {t} WHERE b = 200")
+    assert [one for one in decoded if one != {2}] == [{0, 1, 2, 3}]
 
 
 def test_the_cache_is_bounded_and_ages():
