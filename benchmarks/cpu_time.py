@@ -31,7 +31,7 @@ def child_server() -> int:
     return int(pid)
 
 
-def _used_ms(pid: int) -> float:
+def used_ms(pid: int) -> float:
     time.sleep(0.002)  # The kernel accounts for a thread when it sleeps.
     return time.clock_gettime(~pid << 3 | 2) * 1000  # This is the clock of clock_getcpuclockid(3).
 
@@ -39,9 +39,9 @@ def _used_ms(pid: int) -> float:
 def wait_until_idle(pid: int) -> None:
     """Wait for the end of background work, such as the checkpoint after a load, but at most for two minutes."""
     for _ in range(60):
-        start = _used_ms(pid)
+        start = used_ms(pid)
         time.sleep(2)
-        if _used_ms(pid) - start < _IDLE_MS:
+        if used_ms(pid) - start < _IDLE_MS:
             return
 
 
@@ -50,11 +50,11 @@ def measure(connection: psycopg.Connection, pid: int, sql: str, parameters: Sequ
     times: list[float] = []
     while len(times) <= _RUNS and sum(times[1:]) < _ENOUGH_MS:
         with connection.transaction(force_rollback=True):
-            start = _used_ms(pid)
+            start = used_ms(pid)
             try:
                 cursor = psycopg.RawCursor(connection).execute(sql.encode(), parameters)
             except psycopg.Error as error:
-                return Measurement(max(FLOOR_MS, _used_ms(pid) - start), error.sqlstate, has_failed=True)
-            times.append(_used_ms(pid) - start)
+                return Measurement(max(FLOOR_MS, used_ms(pid) - start), error.sqlstate, has_failed=True)
+            times.append(used_ms(pid) - start)
     answer = sorted(map(repr, cursor)) if cursor.description else cursor.statusmessage
     return Measurement(max(FLOOR_MS, median(times[1:])), answer)

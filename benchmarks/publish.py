@@ -47,6 +47,7 @@ SECTIONS = {
     "memory": Section("memory.py", "--rows 20000"),
     "import": Section("importing.py", "--rows 2000 --rounds 1"),
     "disk": Section("disk.py", "--rows 20000 --scale 1 --rounds 1 --statement-rows 2000"),
+    "billing": Section("billing.py", "--rows 2000"),
     "disk-cluster": Section("disk_cluster.py", "--megabytes 30 --scale 1"),
     "sites": Section("sites.py", "--sites 2 --history 200 --collected 2000 --idle-seconds 1"),
     "faults": Section("faults.py", "--faults kill --seconds 1"),

@@ -28,9 +28,9 @@ class Times(NamedTuple):
     ours: float
 
 
-def statements() -> Iterator[tuple[str, str]]:
+def statements(folder: Path = FOLDER) -> Iterator[tuple[str, str]]:
     """Yield each statement with its kind, which is the comment above it."""
-    for section in (FOLDER / "statements.sql").read_text(encoding="utf-8").split("\n\n"):
+    for section in (folder / "statements.sql").read_text(encoding="utf-8").split("\n\n"):
         kind, *lines = section.splitlines()
         yield from ((kind.removeprefix("-- "), line.removesuffix(";")) for line in lines)
 
