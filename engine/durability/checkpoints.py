@@ -122,7 +122,9 @@ class Checkpoints:
         is_needed = self._space.is_due() or self._schedule.replaces_damage()
         if not (is_large or is_slow or is_needed):
             return False
-        return not (self.is_under_way or self._is_logging_parts() or self._space.is_futile())
+        if self.is_under_way or self._is_logging_parts() or self._space.is_futile():
+            return False
+        return is_needed or self._schedule.has_flushed()
 
     def _is_logging_parts(self) -> bool:
         return (redo := self._database.redo) is not None and redo.is_logging_parts
