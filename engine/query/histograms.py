@@ -5,6 +5,8 @@ sample, which lasts until a tenth of the rows have changed. They reveal about as
 """
 
 from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Sequence
+from random import Random
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
@@ -18,9 +20,13 @@ _STALE_SHARE: Final = 10
 
 
 class Histograms(NamedTuple):
-    """A sample, and its sorted entries in each index. `changes` and `size` describe the table at that time."""
+    """A sample, and its sorted entries in each index. `changes` and `size` describe the table at that time.
+
+    `mixed` has the same values in arbitrary combinations, so that a condition on several columns cannot identify a row.
+    """
 
     rows: list[Row]
+    mixed: list[Row]
     changes: int
     size: int
     entries: WeakKeyDictionary[Index, list[Any]]
@@ -29,12 +35,17 @@ class Histograms(NamedTuple):
 _known: Final[WeakKeyDictionary[TableStore, Histograms]] = WeakKeyDictionary()
 
 
-def histograms_of(store: TableStore) -> Histograms:
-    """Return the present statistics of a table."""
-    counts, size, known = store.counts, store.count(), _known.get(store)
-    changes = counts.inserted + counts.updated + counts.deleted
+def histograms_of(
+    store: TableStore, leaves: Sequence[TableStore] = (), sample: Callable[[int], list[Row]] | None = None
+) -> Histograms:
+    """Return the present statistics of a table. A partitioned one needs its `leaves`, and the function for a `sample`."""
+    changes, size, known = 0, 0, _known.get(store)
+    for one in leaves or (store,):
+        changes, size = changes + one.counts.inserted + one.counts.updated + one.counts.deleted, size + one.count()
     if known is None or max(abs(changes - known.changes), abs(size - known.size)) * _STALE_SHARE > known.size:
-        known = _known[store] = Histograms(store.sample(SAMPLE_ROWS), changes, size, WeakKeyDictionary())
+        rows, shuffled = (sample or store.sample)(SAMPLE_ROWS), Random(0).sample
+        columns = [shuffled(sorted(values, key=repr), len(rows)) for values in zip(*rows, strict=True)]
+        known = _known[store] = Histograms(rows, list(zip(*columns, strict=True)), changes, size, WeakKeyDictionary())
     return known
 
 

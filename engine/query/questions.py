@@ -207,7 +207,7 @@ def _counter(index: Index, access: RangeAccess, catalog: Catalog, store: Estimat
     if len(access.prefix) == index.width:
         return lambda txn, p, key, overlay: store.estimate_value(index, key[0] if is_bare else key, overlay)
     if access.alternatives:
-        return _ranges_counter(KeyRanges(index, access), catalog)
+        return _ranges_counter(KeyRanges(index, access), catalog, store)
     low_of, high_of = (e and compile_value(e, catalog) for e in (access.low, access.high))
     has_nulls = access.nulls and not (low_of or high_of)
     skips_nulls = not has_nulls and order.may_be_null[len(access.prefix)]
@@ -230,6 +230,6 @@ def _counter(index: Index, access: RangeAccess, catalog: Catalog, store: Estimat
     return count
 
 
-def _ranges_counter(ranges: KeyRanges, catalog: Catalog) -> _Counter:
+def _ranges_counter(ranges: KeyRanges, catalog: Catalog, store: Estimator) -> _Counter:
     parts = [(compile_list if test.is_list else compile_value)(test.value, catalog) for test in ranges.tests]
-    return lambda txn, p, prefix, overlay: ranges.estimate(prefix, [part(txn, p) for part in parts], overlay)
+    return lambda txn, p, prefix, overlay: ranges.estimate(store, prefix, [part(txn, p) for part in parts], overlay)

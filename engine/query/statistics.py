@@ -29,7 +29,7 @@ from exdbsql.engine.partitions.tree import PartitionTree
 from exdbsql.engine.query import questions
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.codegen.operands import compile_filters, is_known_early, listed_values, reads_session
-from exdbsql.engine.query.histograms import SAMPLE_ROWS, histograms_of
+from exdbsql.engine.query.histograms import SAMPLE_ROWS, Histograms, histograms_of
 from exdbsql.engine.query.ir.call_costs import is_costly
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InArray, InList, Param, ParamList
 from exdbsql.engine.query.ir.leakproof import is_leakproof
@@ -186,7 +186,7 @@ class DatabaseStatistics:
         compiled = partial(questions.entry_count, index, span)
         typical, classes = partial(_typical_count, index, span), FINE_CLASSES if is_small else COUNT_CLASSES
         if self._is_concealed(table):
-            if span.alternatives or index.is_functional:
+            if index.is_functional:
                 return typical() if is_known_early(questions.operands(span)) else None
             compiled = partial(questions.sampled_entry_count, index, span, typical())
         return self._estimate((table, span, is_small), questions.operands(span), compiled, typical, classes)
@@ -448,7 +448,7 @@ class DatabaseStatistics:
 
     def _is_testable(self, condition: Expr, scan: Scan) -> bool:
         """Whether the sample can tell: the condition speaks of this table alone, and of values that are known."""
-        if self._is_concealed(scan.table) and (self.tree(scan.table) or not is_leakproof(condition, scan.rel)):
+        if self._is_concealed(scan.table) and not is_leakproof(condition, scan.rel):
             return False
         return is_known_early(condition, scan.rel) and self._are_known(condition)
 
@@ -474,7 +474,7 @@ class DatabaseStatistics:
         """The share of the sample that passes."""
         if not conditions:
             return 1.0
-        sample = self._sample(scan.table)
+        sample = self._histograms(scan.table).mixed if self._is_concealed(scan.table) else self._sample(scan.table)
         if len(sample) < _SMALL_TABLE:
             return float(_DEFAULT_SHARE ** len(conditions))
         try:
@@ -493,9 +493,14 @@ class DatabaseStatistics:
             self._literal_values = () if self.context is None else self.context.literal_values()
         return self._literal_values
 
+    def _histograms(self, name: str) -> Histograms:
+        if (found := self._partitions(name)) is None:
+            return histograms_of(self.database.tables[name])
+        return histograms_of(self.database.tables[name], [leaf.store for leaf in found.tree.leaves], found.sample)
+
     def _sample(self, name: str) -> list[Any]:
-        if self._is_concealed(name) and not self.tree(name):
-            return histograms_of(self.database.tables[name]).rows
+        if self._is_concealed(name):
+            return self._histograms(name).rows
         found = self._samples.get(name)
         if found is None:
             found = self._samples[name] = (self._partitions(name) or self.database.tables[name]).sample(SAMPLE_ROWS)

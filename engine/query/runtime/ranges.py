@@ -100,18 +100,18 @@ class KeyRanges:
             for span in (self._skipping(txn, prefix, boxes) if self._access.skips else self._spans(prefix, boxes))
         )
 
-    def estimate(self, prefix: Part, values: Sequence[Any], overlay: Overlay | None) -> int:
+    def estimate(self, estimator: Any, prefix: Part, values: Sequence[Any], overlay: Overlay | None) -> int:
         """About how many entries the ranges behind a prefix have. A few ranges stand for all."""
         index, count, spans = self._index, 0, list(self._spans(prefix, self._boxes(values)))
         some = spans[:: 1 + len(spans) // _COUNTED_SPANS]
         for fixed, interval in some:
             if len(fixed) == index.width:
-                count += index.store.estimate_value(index, fixed if index.width > 1 else fixed[0], overlay)
+                count += estimator.estimate_value(index, fixed if index.width > 1 else fixed[0], overlay)
                 continue
             start, stop = index.order.bounds(*self._bounds((fixed, interval)))
             if interval and index.width > 1 and index.order.may_be_null[len(fixed)]:
                 start, stop = index.order.without_nulls(start, stop, index.order.entry(fixed))
-            count += index.store.estimate_range(index, start, stop, overlay)
+            count += estimator.estimate_range(index, start, stop, overlay)
         return count and count * len(spans) // len(some)
 
     def _boxes(self, values: Sequence[Any]) -> list[Box]:

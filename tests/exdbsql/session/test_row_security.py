@@ -1,5 +1,7 @@
 """No hidden row escapes. The rules that PostgreSQL decides are in tests/differential/row_security.txt."""
 
+import re
+
 import pytest
 
 import exdbsql
@@ -184,10 +186,31 @@ def test_only_leakproof_conditions_see_a_lasting_sample(admin, ann, relation):
 
 
 @pytest.mark.parametrize(
-    ("condition", "index"), [("n = 21", "doc_n_idx"), ("id > 1195", "doc_pkey"), ("n > 9", "by_tenant")]
+    ("condition", "index"),
+    [("n = 21", "doc_n_idx"), ("id > 1195", "doc_pkey"), ("n > 9", "by_tenant"), ("n < 0 OR n > 9", "by_tenant")],
 )
 def test_a_policy_keeps_the_best_index(ann, condition, index):
     assert index in str(rows(ann, f"EXPLAIN SELECT * FROM doc WHERE {condition}"))
+
+
+@pytest.mark.parametrize("options", ["", "PARTITION BY LIST (id)"])
+def test_estimates_tell_the_values_of_columns_but_not_their_rows(admin, ann, options):
+    def plans(name, salary):
+        admin.execute(f"CREATE TABLE {name} (id int, salary int) {options}")
+        if options:
+            admin.execute(f"CREATE TABLE rest_{name} PARTITION OF {name} DEFAULT")
+        admin.execute(f"INSERT INTO {name} SELECT n, {salary} FROM generate_series(1, 99) n")
+        admin.execute(f"ALTER TABLE {name} ENABLE ROW LEVEL SECURITY")
+        admin.execute(f"CREATE POLICY few ON {name} USING (id + 0 < 0)")
+        admin.execute(f"GRANT SELECT ON {name} TO PUBLIC")
+        conditions = ("salary > 5", "salary > 95", "id > 50 AND salary > 50", "id > 50 OR salary > 50")
+        return [
+            re.findall(r"rows=\d+", str(rows(ann, f"EXPLAIN (COSTS) SELECT * FROM {name} WHERE {one}")))
+            for one in conditions
+        ]
+
+    rising = plans("rising", "n")
+    assert rising[0] != rising[1] and rising == plans("falling", "100 - n")
 
 
 def test_errors_omit_values(ann):
