@@ -41,6 +41,7 @@ FEW_ROWS: Final = 5000
 
 def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
     """Whether the commit of a transaction's DDL could keep the commit lock for long, on any node."""
+    rows = 0
     for altered in catalog.altered.values():
         if altered.unbuilt == [] or altered.is_truncated:
             continue
@@ -50,7 +51,8 @@ def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
         if altered.is_rewritten or store.shape != origin.shape or not after <= before:
             is_costly = altered.mapping.has_computed or not all(index.is_plain for index in after)
             rows_differ = database.in_cluster and origin.kind is not REPLICATED
-            if rows_differ or origin.count() > (0 if is_costly else FEW_ROWS):
+            rows += origin.count()
+            if rows_differ or rows > FEW_ROWS or (is_costly and origin.count()):
                 return True
     return False
 
