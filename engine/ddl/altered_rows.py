@@ -403,13 +403,8 @@ def _extend_mapping(
     action: Action, transaction: "Transaction", previous: AlteredTable, altered: AlteredTable
 ) -> RowMapping:
     """Give `altered` the mapping of all actions so far, and return that of the last one."""
-    step, earlier = RowMapping(_sources(action, transaction)), previous.mapping.sources
-    altered.mapping = RowMapping(
-        tuple(
-            source if source.position is None else earlier[source.position].then(source, sql_type)
-            for source, sql_type in zip(step.sources, action.new.column_types, strict=True)
-        )
-    )
+    step = RowMapping(_sources(action, transaction))
+    altered.mapping = previous.mapping.then(step, action.new)
     return step
 
 

@@ -6,6 +6,7 @@ from typing import Protocol
 
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.inherited_indexes import Inherited, inherited_indexes
+from exdbsql.engine.ddl.snapshot_catalog import former_table
 from exdbsql.engine.mvcc.builds.table_build import Conversion
 from exdbsql.engine.mvcc.derived_rows import without_keys
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
@@ -96,7 +97,7 @@ def altered_store(
     without: Collection[Key] = frozenset() if change.has_new_keys else written if is_spilled else frozenset(written)
     if mapping is None or without:  # The table is complete only with the commit's rows, which get the next version.
         store.changed_at += 1
-    store.rebuilt_at = store.changed_at
+    store.rebuilt_at, store.former = store.changed_at, former_table(old, before, table, change)
     store.indexes = {}  # Those of its unique constraints have no entries.
     if not change.has_new_keys:
         share_history(old, store)

@@ -69,6 +69,7 @@ class TableStore:
         dropped: whether the table is gone.
         rebuilt_at: version at which it took the place of a table of other definitions; 0 for never. It has nothing for
             older snapshots.
+        former: what those snapshots read instead (:mod:`exdbsql.engine.ddl.snapshot_catalog`), or None.
         successor: for a node-local table of a cluster, the store that has replaced it and the conversion of a row.
         renamed_at: version at which it got its name; 0 if that is its first.
         row_functions: a definition and its row functions, compiled on first use (:mod:`exdbsql.engine.txn.row_rules`).
@@ -96,6 +97,7 @@ class TableStore:
         "distributed",
         "dropped",
         "exclusions",
+        "former",
         "functional_indexes",
         "indexes",
         "inheritance",
@@ -140,6 +142,7 @@ class TableStore:
         self.dropped = False
         self.successor: tuple[TableStore, Callable[[Row], Row] | None] | None = None
         self.rebuilt_at = self.renamed_at = 0
+        self.former: Any = None
         self.row_functions: Any = None
         self.retired: list[weakref.ref[Index]] = []
         self.moves: list[tuple[int, dict[Key, Key | None]]] = []
@@ -224,6 +227,13 @@ class TableStore:
         ]
 
     # Commits, under the commit lock
+
+    def forget_formers(self, floor: int | None) -> None:
+        """Release the replaced tables that no snapshot from `floor` on can read."""
+        table = self
+        while table.former is not None and floor is not None and table.rebuilt_at > floor:
+            table = table.former.store
+        table.former = None
 
     def secondary_indexes(self) -> tuple[Index, ...]:
         """The indexes besides the primary key that commits have to keep up."""

@@ -212,10 +212,12 @@ class SessionCatalog:
             return None
         seen, both = self._seen
         if below is not seen:
-            tables = _over(self._temporary.tables, below.tables)
-            both = Definitions(merged_dictionary(below.dictionary, self._temporary.over(below).dictionary), tables)
-            self._seen = below, both
+            self._seen = below, (both := self._combined(below))
         return both
+
+    def _combined(self, below: Catalog) -> Definitions:
+        tables = _over(self._temporary.tables, below.tables)
+        return Definitions(merged_dictionary(below.dictionary, self._temporary.over(below).dictionary), tables)
 
     @property
     def dictionary(self) -> Dictionary:

@@ -87,6 +87,13 @@ class RowMapping:
         """By the position of a computed column, that of the old column whose values it may have."""
         return {at: one.position for at, one in enumerate(self.sources) if one.is_computed and one.position is not None}
 
+    def then(self, later: "RowMapping", new: Table) -> "RowMapping":
+        """One mapping with the effect of both, without computed values. `later` gives the rows of `new`."""
+        pairs = zip(later.sources, new.column_types, strict=True)
+        return RowMapping(
+            tuple(one if one.position is None else self.sources[one.position].then(one, kind) for one, kind in pairs)
+        )
+
     def projection(self, old: Table) -> Projection | None:
         """The mapping in the form that a store applies when it reads, or None if a source is not plain."""
         sources = self.sources

@@ -437,7 +437,9 @@ class EngineState:
         floor = self.snapshots.oldest_floor() if self.snapshots.holders else None
         kept: dict[TableStore, None] = {}
         for store in self.unpruned:
-            if not store.storage.prune(floor):
+            if store.former is not None:
+                store.forget_formers(floor)
+            if not store.storage.prune(floor) or store.former is not None:
                 kept[store] = None
         self.unpruned = kept
 

@@ -48,6 +48,9 @@ class Forecast:
         return (
             planned.dictionary is self._plans.catalog.dictionary
             and (transaction is None or not transaction.log or replays_soon(transaction.log))
+            and (
+                transaction is None or transaction.snapshot >= self._database.engine.rebuilt_at
+            )  # It may build a table.
             and not (planned.writes and self._write_blocks(planned))
             and self._database.is_at_hand
         )

@@ -379,7 +379,8 @@ class Pipeline:
         if is_late and transaction.isolation == READ_COMMITTED and not (transaction.catalog or transaction.emptied):
             self._locks.settle()
             self._await_replaced_tables(planned, transaction)
-        transaction.check_tables(planned.tables)
+        if not self._plans.check_tables(planned, transaction):
+            raise DefinitionsChanged
 
     def _await_replaced_tables(self, planned: PlannedStatement, transaction: Transaction) -> None:
         """Start over after a commit that has installed one of the statement's tables, but not yet its rows."""

@@ -15,16 +15,19 @@ from exdbsql.commands.planning.statement_cache import DdlText, PlannedStatement,
 from exdbsql.commands.syntax.control import AccessText, Control, Truncate
 from exdbsql.commands.syntax.resolution import WITH_NAMES, resolved_statement
 from exdbsql.engine.ddl.rebase import follow
+from exdbsql.engine.ddl.snapshot_catalog import SnapshotCatalog
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.binder.system.system_relations import new_source
 from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.engine.txn.catalogs import SessionCatalog
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import long_names
+from exdbsql.schema.base.isolation_levels import READ_COMMITTED, SERIALIZABLE
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import bare_name, split_name
-from exdbsql.schema.errors import Error, IntegrityError, NoQuorumError, ProgrammingError
+from exdbsql.schema.errors import ConflictError, Error, IntegrityError, NoQuorumError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, denied
 from exdbsql.schema.model.search_path import Names, SearchPath, split_identifiers
 from exdbsql.schema.model.table import REPLICATED, Table
@@ -71,6 +74,7 @@ class SessionPlans:
         self.planned = database.statements.planned
         self.path = SearchPath(default_database=database.name)
         self._is_provisional = False
+        self._old: SnapshotCatalog | None = None
         self._private: dict[tuple[SearchPath, int, int], tuple[Catalog, StatementCache]] = {}
         block.definitions_changed = self.choose_catalog
         block.dictionary = lambda: self.catalog.dictionary
@@ -166,7 +170,9 @@ class SessionPlans:
         transaction = self._block.transaction
         private = None if transaction is None else transaction.catalog
         temporary = self._block.temporary_catalog
-        if private is None and temporary is None:
+        if self._old is not None and self._old.transaction is not transaction:
+            self._old, self._block.has_old_tables = None, False
+        if private is None and temporary is None and self._old is None:
             self.catalog, self.statements = (
                 self._engine,
                 self._database.statements.for_path(self.path, self._guard.date_style),
@@ -174,7 +180,7 @@ class SessionPlans:
         else:
             key = self.path, id(private), id(temporary)
             if key not in self._private:  # a routine may switch the role or the search path in each call
-                below = private or self._engine
+                below = private or self._old or self._engine
                 catalog = below if temporary is None else SessionCatalog(below, temporary)
                 self._private[key] = catalog, self._database.statements.for_catalog(catalog, self.path)
             self.catalog, self.statements = self._private[key]
@@ -184,6 +190,21 @@ class SessionPlans:
             self.planned = {}
         else:
             self.planned = self.statements.planned if identity is None else self.statements.authorized(identity)
+
+    def check_tables(self, planned: PlannedStatement, transaction: Transaction) -> bool:
+        """Like `Transaction.check_tables`, but a query gets the former rows. Return False if it needs a new plan."""
+        try:
+            transaction.check_tables(planned.tables)
+        except ConflictError:
+            certifies_reads = transaction.isolation == SERIALIZABLE and not transaction.is_read_only
+            is_other = transaction.isolation == READ_COMMITTED or transaction is not self._block.transaction
+            if planned.changes_rows or transaction.catalog is not None or certifies_reads or is_other:
+                raise
+            if self._old is None:
+                self._old, self._block.has_old_tables = SnapshotCatalog(transaction), True
+                self.choose_catalog()
+            self._old.add(planned.tables)
+        return self._old is None or planned.dictionary is self.catalog.dictionary
 
     def follow_ddl(self) -> None:
         """With waiting locks, let a transaction with DDL see the DDL that others have committed."""

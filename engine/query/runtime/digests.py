@@ -30,6 +30,7 @@ def table_digest(transaction: Transaction, name: str) -> str:
     require_unrestricted(transaction.dictionary, name, transaction.given_values.current_user, "table_digest")
     if store.definition.partition_key is not None:
         raise NotSupportedError("table_digest of a partitioned table is not supported", hint="Compare its partitions.")
+    transaction.check_tables([name])
     transaction.record_scan(store)
     total = count = 0
     for rows in StreamingScan(transaction, store, None, False).batches():

@@ -215,7 +215,8 @@ class NestedPlan:
                     is_outdated = txn.snapshot != self._engine.head[0]
                 if is_outdated:
                     return self._before_run(txn, values)
-            txn.check_tables(planned.tables)
+            if not plans.check_tables(planned, txn):
+                return self._before_run(txn, values)
         return planned
 
 

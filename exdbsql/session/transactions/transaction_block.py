@@ -53,6 +53,7 @@ class TransactionBlock:
         default_autocommit: the value of `autocommitting` outside a block.
         early: sends rows before the commit, or is None if the node does not.
         failed: a statement failed.
+        has_old_tables: whether the session plans against a `SnapshotCatalog`.
         has_outer_statement: tells whether a statement is waiting for a routine. Its tables must then stay as they are.
         is_replaying: whether READ COMMITTED is running earlier statements again.
         procedure_commits: how often a procedure has ended a transaction. Its statement can then not run again.
@@ -76,6 +77,7 @@ class TransactionBlock:
             "autocommitting",
             "cursors",
             "definitions_changed",
+            "has_old_tables",
             "dictionary",
             "early",
             "has_outer_statement",
@@ -97,6 +99,7 @@ class TransactionBlock:
 
     def __init__(self, engine: Engine, settings: Settings, locks: SessionCoordination, *, in_cluster: bool) -> None:
         self._engine = engine
+        self.has_old_tables = False
         self.definitions_changed: Callable[[], None] = lambda: None
         self.dictionary: Callable[[], Dictionary] = lambda: engine.dictionary
         self.default_autocommit = False
@@ -238,7 +241,9 @@ class TransactionBlock:
         transaction = self.transaction
         self.transaction = None  # last, so that an interrupt does not lose it
         if transaction is not None and (
-            transaction.catalog is not None or transaction.temporary is not self.temporary.catalog
+            transaction.catalog is not None
+            or self.has_old_tables
+            or transaction.temporary is not self.temporary.catalog
         ):
             try:
                 self.definitions_changed()
@@ -277,6 +282,8 @@ class TransactionBlock:
         """Release the snapshot of a transaction without changes or savepoints. The next statement takes a new one."""
         transaction, self.transaction = self.transaction, None
         self.failed = self.failed and self.is_open
+        if self.has_old_tables:
+            self.definitions_changed()
         if transaction is not None:
             self._undo(transaction)
         if self.locks.active:
