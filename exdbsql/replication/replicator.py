@@ -463,7 +463,7 @@ class Replication:
                 spill_for_commit(transaction)
             is_spilled = transaction.has_spilled and bool((rows := OutgoingRows(transaction)).tables)
             if self.storage is not None:
-                self._require_room(transaction, rows.size() if is_spilled else 0)
+                self._require_room(transaction, rows.estimated_size() if is_spilled else 0)
             if is_spilled and self._may_stage(activates=True):
                 prepared, command = self._prepare_staged(token, transaction, rows, ahead)
             else:

@@ -73,6 +73,15 @@ class OutgoingRows:
         batches = (batch for writes in self.tables.values() for batch in writes.batches())
         return sum(len(pack([*batch, *batch.values()])) for batch in batches)
 
+    def estimated_size(self) -> int:
+        """Estimate `size` from the first batch of each table. The stored form can be much more compact."""
+        size = 0.0
+        for writes in self.tables.values():
+            batch, stored = next(writes.batches()), sum(map(len, writes.rows.read()[1]))
+            size += len(pack([*batch])) * len(writes) / len(batch)
+            size += len(pack([*batch.values()])) * writes.size / (stored or 1)
+        return int(size)
+
     def parts(self) -> Iterator[bytes]:
         """Yield the parts in the order of their numbers."""
         yield pack(dictionary_to_wire(self._dictionary))
