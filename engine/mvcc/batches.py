@@ -1,10 +1,13 @@
-"""The sizes of the batches in which rows are read."""
+"""Reads rows in batches."""
 
-from collections.abc import Collection, Iterable, Mapping
+from abc import abstractmethod
+from collections.abc import Collection, ItemsView, Iterable, Iterator, Mapping, ValuesView
 from itertools import chain
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.versions import Key, Row
+
+V = TypeVar("V")
 
 FIRST_BATCH: Final = 12
 GROWTH: Final = 4
@@ -29,3 +32,38 @@ def rows_of_keys(store: _Readable, keys: list[Key], snapshot: int) -> Iterable[R
 def batches_of(writes: Mapping[Key, Row | None]) -> Iterable[Mapping[Key, Row | None]]:
     """Return spilled writes in bounded batches, and others as one."""
     return writes.batches() if hasattr(writes, "batches") else (writes,)
+
+
+class BatchedMapping(Mapping[Key, V]):
+    """Rows or writes on disk, which are iterated one batch at a time."""
+
+    @abstractmethod
+    def batches(self) -> Iterator[dict[Key, V]]:
+        """Yield all items in batches of bounded rows and bytes, in the same order each time."""
+
+    def __iter__(self) -> Iterator[Key]:
+        return chain.from_iterable(self.batches())
+
+    def items(self) -> ItemsView[Key, V]:
+        return _Items(self)
+
+    def values(self) -> ValuesView[V]:
+        return _Values(self)
+
+
+class _Items(ItemsView[Key, V]):
+    def __init__(self, mapping: BatchedMapping[V]) -> None:
+        super().__init__(mapping)
+        self._batches = mapping.batches
+
+    def __iter__(self) -> Iterator[tuple[Key, V]]:
+        return chain.from_iterable(batch.items() for batch in self._batches())
+
+
+class _Values(ValuesView[V]):
+    def __init__(self, mapping: BatchedMapping[V]) -> None:
+        super().__init__(mapping)
+        self._batches = mapping.batches
+
+    def __iter__(self) -> Iterator[V]:
+        return chain.from_iterable(batch.values() for batch in self._batches())

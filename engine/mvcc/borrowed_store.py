@@ -11,7 +11,6 @@ from operator import itemgetter
 from typing import Any, cast
 
 from exdbsql.engine.mvcc.builds.build import Build, FixedRows, Source
-from exdbsql.engine.mvcc.derived_rows import LazyRows
 from exdbsql.engine.mvcc.disposal import Footprint
 from exdbsql.engine.mvcc.index import Gone, Index, LazyGone
 from exdbsql.engine.mvcc.memory_store import MemoryStore
@@ -87,8 +86,8 @@ class _BorrowedGone(LazyGone):
         return self._build()
 
 
-class _BorrowedRows(LazyRows):
-    """The length is exact only until the lender changes."""
+class _BorrowedRows(Mapping[Key, Row]):
+    """`values` and `items` return iterators. The length is exact only until the lender changes."""
 
     def __init__(self, lender: TableStore, snapshot: int, convert: Callable[[Row], Row]) -> None:
         self._lender, self._snapshot, self._convert = lender, snapshot, convert
@@ -96,6 +95,12 @@ class _BorrowedRows(LazyRows):
     def get(self, key: Key, default: Any = None) -> Any:
         row = self._lender.get(key, self._snapshot)
         return default if row is None else self._convert(row)
+
+    def __getitem__(self, key: Key) -> Row:
+        row: Row | None = self.get(key)
+        if row is None:
+            raise KeyError(key)
+        return row
 
     def __len__(self) -> int:
         return self._lender.count()
@@ -109,3 +114,6 @@ class _BorrowedRows(LazyRows):
     def items(self) -> Any:
         convert = self._convert
         return ((key, convert(row)) for key, row in self._pairs())
+
+    def values(self) -> Any:
+        return map(self._convert, map(itemgetter(1), self._pairs()))

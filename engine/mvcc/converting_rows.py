@@ -14,7 +14,6 @@ from operator import itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.atomic import copy_of
-from exdbsql.engine.mvcc.derived_rows import LazyRows
 from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.projection import Projection
@@ -37,8 +36,8 @@ class Copy:
         self.disposal = Disposal(self.rows, expected)
 
 
-class ConvertingRows(LazyRows, MutableMapping[Key, Row]):
-    """Stands for the dict of a table.
+class ConvertingRows(MutableMapping[Key, Row]):
+    """Stands for the dict of a table. `values` and `items` return iterators.
 
     Args:
         rows: those of the earlier definition. If they are still being converted, the projections are combined.
@@ -71,6 +70,12 @@ class ConvertingRows(LazyRows, MutableMapping[Key, Row]):
         if row is None or key in self._deleted:
             return self._added.get(key, default)
         return self._updated.get(key) or self._convert(row)
+
+    def __getitem__(self, key: Key) -> Row:
+        row: Row | None = self.get(key)
+        if row is None:
+            raise KeyError(key)
+        return row
 
     def __contains__(self, key: Key) -> bool:
         return key in self._added or (key in self._earlier and key not in self._deleted)

@@ -1,12 +1,11 @@
 """Converts or filters the rows of a table: at once if they are in memory, and otherwise whenever they are read."""
 
-from abc import abstractmethod
 from collections.abc import Callable, Collection, Iterator, Mapping
-from itertools import chain, islice
-from operator import itemgetter
+from itertools import islice
 from typing import Any
 
 from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.mvcc.batches import BatchedMapping
 from exdbsql.engine.mvcc.versions import Key, Row
 
 Rows = Mapping[Key, Row]
@@ -32,17 +31,13 @@ def without_keys(rows: dict[Key, Row], keys: Collection[Key]) -> dict[Key, Row]:
 
 def row_batches(rows: Any) -> Iterator[dict[Key, Row]]:
     """Divide `Rows` into batches that fit in memory. A dict is its only batch."""
-    if isinstance(rows, dict):
-        return iter((rows,))
-    if isinstance(rows, _DerivedRows):
-        return map(rows.convert, row_batches(rows.rows))
-    return (dict(zip(*batch, strict=True)) for batch in rows.batches())
+    return iter(rows.batches() if hasattr(rows, "batches") else (rows,))
 
 
 def sized_batches(rows: Mapping[Key, Row], size: int) -> Iterator[tuple[list[Key], list[Row]]]:
     """Yield a result of `Storage.rows_at` in batches of at most `size`. Those from disk are also bounded in bytes."""
-    for all_keys, all_rows in rows.batches() if hasattr(rows, "batches") else [(rows.keys(), rows.values())]:
-        keys, values = iter(all_keys), iter(all_rows)
+    for some in row_batches(rows):
+        keys, values = iter(some), iter(some.values())
         while batch := list(islice(values, size)):
             yield list(islice(keys, size)), batch
 
@@ -52,39 +47,17 @@ def disk_of(rows: Any) -> Disk | None:
     return None if isinstance(rows, dict) else rows.disk
 
 
-class LazyRows(Mapping[Key, Row]):
-    """Rows that are read or converted on demand. `values` and `items` return iterators."""
-
-    @abstractmethod
-    def get(self, key: Key, default: Any = None) -> Any: ...
-
-    @abstractmethod
-    def items(self) -> Any: ...
-
-    def __getitem__(self, key: Key) -> Row:
-        row: Row | None = self.get(key)
-        if row is None:
-            raise KeyError(key)
-        return row
-
-    def __iter__(self) -> Iterator[Key]:
-        return map(itemgetter(0), self.items())
-
-    def values(self) -> Any:
-        return map(itemgetter(1), self.items())
-
-
-class _DerivedRows(LazyRows):
+class _DerivedRows(BatchedMapping[Row]):
     """The length includes the omitted rows."""
 
     def __init__(self, rows: Rows, convert: Convert) -> None:
         self.rows, self.convert, self.disk = rows, convert, disk_of(rows)
 
-    def get(self, key: Key, default: Any = None) -> Any:
-        return default if (row := self.rows.get(key)) is None else self.convert({key: row}).get(key, default)
+    def __getitem__(self, key: Key) -> Row:
+        return self.convert({key: self.rows[key]})[key]
 
     def __len__(self) -> int:
         return len(self.rows)
 
-    def items(self) -> Any:
-        return chain.from_iterable(batch.items() for batch in row_batches(self))
+    def batches(self) -> Iterator[dict[Key, Row]]:
+        return map(self.convert, row_batches(self.rows))

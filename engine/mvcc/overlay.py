@@ -3,13 +3,15 @@
 `writes` maps a key to the new row, or to None for a deletion. A read searches a small buffer directly, and builds a
 private index over a larger one. From then on, writes only log their keys, and the next read updates the index.
 
-A buffer that is too large for memory *spills*: `writes` becomes a `SpilledWrites`, which has its own B-tree entries.
+A buffer that is too large for memory *spills*: `writes` becomes `LargeWrites`, which have their own B-tree entries.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from abc import abstractmethod
+from collections.abc import Collection, Iterable, Iterator, Mapping, MutableMapping, Sequence
 from itertools import filterfalse, islice
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.mvcc.batches import BatchedMapping
 from exdbsql.engine.mvcc.entries import Buckets, add_to_bucket, count_keys, keys_of_bucket
 from exdbsql.engine.mvcc.entry_counts import in_range
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
@@ -18,11 +20,47 @@ from exdbsql.engine.mvcc.sorted_set import Bound, within
 from exdbsql.engine.mvcc.versions import Key, Row
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
     from exdbsql.engine.mvcc.table import TableStore
 
 _SMALL: Final = 6
 """A buffer of up to this many keys is searched without an index."""
+_MOST_LISTED: Final = 100_000
+
+
+class LargeWrites(BatchedMapping[Row | None], MutableMapping[Key, Row | None]):
+    """What readers need of a buffer that has spilled. :mod:`.disk.spilled_writes` implements it."""
+
+    @abstractmethod
+    def held(self, keys: Collection[Key]) -> dict[Key, Row | None]:
+        """Return the writes of those keys that have one."""
+
+    @abstractmethod
+    def prefetched(self, keys: Collection[Key]) -> Mapping[Key, Row | None]:
+        """Return a mapping with the writes of these keys. It is a copy in memory, unless that would be large."""
+
+    @abstractmethod
+    def keys_with(self, index: Index, value: Any, limit: int | None = None) -> list[Key]:
+        """Return the first keys of the rows with a value."""
+
+    @abstractmethod
+    def index_range(self, index: Index, near: Bound, far: Bound, reverse: bool, size: int) -> Iterator[tuple[Key, Row]]:
+        """Yield the keys and rows of the first `size` distinct entries from `near` towards `far`."""
+
+    @abstractmethod
+    def conflicting(self, index: ExclusionIndex, value: Any) -> Iterator[tuple[Any, Key]]:
+        """Yield the (value, key) pairs of the rows that conflict with a value."""
+
+    @abstractmethod
+    def estimate(self, index: Index, start: Bound, stop: Bound) -> int:
+        """Count the rows of a short range. A long one is taken for a tenth of all."""
+
+    @abstractmethod
+    def discard(self, keys: Sequence[Key]) -> None:
+        """Forget the writes of some keys."""
+
+    @abstractmethod
+    def copy(self) -> "LargeWrites":
+        """Return a copy at constant cost. If both are changed afterwards, the second one copies the bytes."""
 
 
 class OwnIndex:
@@ -66,7 +104,7 @@ class Overlay:
 
     def __init__(self, store: "TableStore") -> None:
         self.store = store
-        self.writes: dict[Key, Row | None] | SpilledWrites = {}
+        self.writes: dict[Key, Row | None] | LargeWrites = {}
         self.rewritten = self.size = self.measured = 0
         self.indexed: dict[Index, OwnIndex] | None = None
 
@@ -253,3 +291,12 @@ class Overlay:
             found += islice(filterfalse(is_written, rest), count - len(found))
         self.skips[id(keys)] = (keys, version, found, rest)
         return found[:count]
+
+
+def changed_among(store: "TableStore", snapshot: int, writes: Mapping[Key, Row | None]) -> list[Key]:
+    """Return the written keys that commits after a snapshot have changed."""
+    if type(writes) is dict or not isinstance(writes, LargeWrites):
+        return store.changed_keys(snapshot, writes)
+    if store.version_count() < min(len(writes), _MOST_LISTED):
+        return list(writes.held(store.changed_keys(snapshot)))
+    return [key for batch in writes.batches() for key in store.changed_keys(snapshot, batch)]

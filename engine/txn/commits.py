@@ -10,7 +10,8 @@ DISTRIBUTED tables. Certification cannot see those rows, so they must not change
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
 from exdbsql.engine.mvcc.batches import batches_of
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites, changed_among
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.overlay import changed_among
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints

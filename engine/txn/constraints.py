@@ -216,7 +216,7 @@ def seen_clash(overlay: Overlay, index: Index, values: dict[Key, Any], snapshot:
         return None
     if (
         are_new
-        and not isinstance(overlay.writes, dict)
+        and type(overlay.writes) is SpilledWrites
         and not overlay.writes.entries(index).repeats_any(values.values())
     ):
         return None

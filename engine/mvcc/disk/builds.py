@@ -5,7 +5,7 @@ needs no former values, because older snapshots derive those from the row versio
 """
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from exdbsql.engine.mvcc.builds.build import Delta, Source
 from exdbsql.engine.mvcc.builds.entries_build import EntriesBuild
@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.derived_rows import Rows
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.entry_keys import entry_keys
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
+from exdbsql.engine.mvcc.disk.rows import DiskRows
 from exdbsql.engine.mvcc.disk.value_check import ValueCheck
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.storage import NEWEST
@@ -23,14 +24,11 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
 
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.disk.store import DiskStore
-
 
 class DiskTableBuild(RowsBuild):
     """Converted rows for `store`. They are the source of its index builds."""
 
-    def __init__(self, store: "DiskStore", source: Source, conversion: Conversion) -> None:
+    def __init__(self, store: DiskRows, source: Source, conversion: Conversion) -> None:
         super().__init__(source, conversion)
         self._contents = Contents(store.table, store.disk)
 
@@ -43,7 +41,7 @@ class DiskTableBuild(RowsBuild):
 
     def hand_over(self, table: TableStore) -> None:
         """Give the rows to a table. The tables of a rehearsal and of the commit share no set of indexes."""
-        cast("DiskStore", table.storage)._adopt_contents(self._contents._copy(self._contents.rows, {}))
+        cast(DiskRows, table.storage)._adopt_contents(self._contents._copy(self._contents.rows, {}))
 
     def _first_pass(self) -> Steps[None]:
         rows = self.source.rows_at()
@@ -71,7 +69,7 @@ class DiskIndexBuild(EntriesBuild):
     """The entries of a secondary index of `store`."""
 
     def __init__(
-        self, store: "DiskStore", index: Index, source: Source, duplicate: Callable[[Any], Error] | None, may_fail: bool
+        self, store: DiskRows, index: Index, source: Source, duplicate: Callable[[Any], Error] | None, may_fail: bool
     ) -> None:
         super().__init__(source, index, duplicate, may_fail=may_fail)
         self.space, self._encode = store.disk.new_space(), store._contents.encode
@@ -80,7 +78,7 @@ class DiskIndexBuild(EntriesBuild):
     def hand_over(self, index: Index) -> None:
         """Give the result to an index. A live table gets nothing from a rehearsal, which holds no lock."""
         if self._journal is None or index.store is not self.source:
-            cast("DiskStore", index.store.storage)._contents.spaces[index] = self.space
+            cast(DiskRows, index.store.storage)._contents.spaces[index] = self.space
         super().hand_over(index)
 
     def _first_pass(self) -> Steps[None]:

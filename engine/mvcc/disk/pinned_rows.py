@@ -1,12 +1,11 @@
 """The result of `Storage.rows_at` for a table on disk."""
 
-from collections.abc import ItemsView, Iterator, Mapping, ValuesView
+from collections.abc import Iterator
 from functools import cached_property
 from itertools import chain, compress, islice
-from operator import itemgetter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from exdbsql.engine.mvcc.disk.layouts import Item
+from exdbsql.engine.mvcc.batches import BatchedMapping
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.versions import Key, Row
 
@@ -14,7 +13,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.mvcc.disk.contents import Contents
 
 
-class PinnedRows(Mapping[Key, Row]):
+class PinnedRows(BatchedMapping[Row]):
     """The rows of one snapshot, read on demand. Writes that are not a dict must stay unchanged."""
 
     def __init__(self, contents: "Contents", snapshot: int, writes: Writes) -> None:
@@ -46,12 +45,8 @@ class PinnedRows(Mapping[Key, Row]):
     def __len__(self) -> int:
         return self._count
 
-    def pairs(self) -> Iterator[Item]:
-        """Iterate over the keys and rows, in the same order each time."""
-        return chain.from_iterable(zip(*batch, strict=True) for batch in self.batches())
-
-    def batches(self) -> Iterator[tuple[list[Key], list[Row]]]:
-        """Yield the keys and rows in batches. Those of stored rows are bounded in bytes, however the widths vary."""
+    def batches(self) -> Iterator[dict[Key, Row]]:
+        """The batches of stored rows are bounded in bytes, however the widths vary."""
         former, writes = self._former, self._writes
         for _, datas in self._space.batches():
             keys, rows = self._layouts.decode_many(datas)
@@ -59,35 +54,8 @@ class PinnedRows(Mapping[Key, Row]):
                 are_kept = [key not in former and key not in writes for key in keys]
                 keys, rows = list(compress(keys, are_kept)), list(compress(rows, are_kept))
             if keys:
-                yield keys, rows
+                yield dict(zip(keys, rows, strict=True))
         changed = chain((one for one in former.items() if one[0] not in writes), writes.items())
         rest = ((key, row) for key, row in changed if row is not None)
         while batch := dict(islice(rest, self._batch_rows)):
-            yield list(batch), list(batch.values())
-
-    def __iter__(self) -> Iterator[Key]:
-        return map(itemgetter(0), self.pairs())
-
-    def items(self) -> ItemsView[Key, Row]:
-        return _Items(self)
-
-    def values(self) -> ValuesView[Row]:
-        return _Values(self)
-
-
-class _Items(ItemsView[Key, Row]):
-    def __init__(self, rows: PinnedRows) -> None:
-        super().__init__(rows)
-        self._rows = rows
-
-    def __iter__(self) -> Iterator[Item]:
-        return self._rows.pairs()
-
-
-class _Values(ValuesView[Row]):
-    def __init__(self, rows: PinnedRows) -> None:
-        super().__init__(rows)
-        self._rows = rows
-
-    def __iter__(self) -> Iterator[Any]:
-        return map(itemgetter(1), self._rows.pairs())
+            yield batch

@@ -10,17 +10,14 @@ from bisect import bisect_right
 from collections.abc import (
     Callable,
     Collection,
-    ItemsView,
     Iterable,
     Iterator,
-    MutableMapping,
     Sequence,
-    ValuesView,
 )
 from copy import copy
-from itertools import accumulate, chain, compress, islice
+from itertools import accumulate, compress, islice
 from operator import add, itemgetter
-from typing import TYPE_CHECKING, Any, Final, Protocol, cast
+from typing import Any, Final, Protocol, cast
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
@@ -33,6 +30,8 @@ from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.keys import value_reader
 from exdbsql.engine.mvcc.memory import ROW_BYTES
+from exdbsql.engine.mvcc.overlay import LargeWrites
+from exdbsql.engine.mvcc.overlay import changed_among as changed_among  # noqa: PLC0414
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
@@ -44,14 +43,10 @@ from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.key_encoding import encode_key
 from exdbsql.schema.types.row_encoding import RowCodec
 
-if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.disk.staged_batch import StagedBatch
-
 PART_BYTES: Final = 256 << 10
 _PART_ROWS: Final = 2048
 _COPIED_BYTES: Final = 8 << 20
 _COUNTED: Final = 32
-_MOST_LISTED: Final = 100_000
 _payload: Final = itemgetter(slice(len(FIRST_TAG), None))
 
 
@@ -63,7 +58,7 @@ class Proof(Protocol):
     def close(self) -> None: ...
 
 
-class SpilledWrites(MutableMapping[Key, Row | None]):
+class SpilledWrites(LargeWrites):
     """Maps keys to rows, or to None for a deletion. It iterates over the rows and then the deletions, in key order.
 
     Without a `store`, the first change must be `add_part`. Index entries are built when they are first needed. They are
@@ -75,14 +70,14 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         widest: the bytes of the largest row that was ever stored.
         changes: counts the calls that have changed it.
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
-        staged: what a rehearsal has prepared for the commit, or None.
+        staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject.
         application: applies the writes, once their commit has begun to do so.
     """
 
     codec: RowCodec
     origins: dict[Key, Key | None] | None = None
-    staged: "StagedBatch | None" = None
+    staged: object = None
     application: Callable[[], None] | None = None
 
     def __init__(self, disk: Disk, store: TableStore | None = None, is_empty: bool = True) -> None:
@@ -148,7 +143,6 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         return None if self.deletions and self.deleted.get(stored) else default
 
     def held(self, keys: Collection[Key]) -> dict[Key, Row | None]:
-        """Return the writes of those keys that have one."""
         last = self._last
         if all(map(last.__contains__, keys)):
             return {key: last[key] for key in keys}
@@ -160,7 +154,6 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         return found
 
     def prefetched(self, keys: Collection[Key]) -> Writes:
-        """Return a mapping with the writes of these keys. It is a copy in memory, unless that would be large."""
         size = len(keys) * (ROW_BYTES + self.size // (self.row_count or 1))
         return self.held(keys) if size <= _COPIED_BYTES else self
 
@@ -173,19 +166,6 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
             yield self.by_key(datas)
         for _, datas in self.deleted.batches() if self.deletions else ():
             yield dict.fromkeys(map(unpack_tuples, datas))
-
-    def __iter__(self) -> Iterator[Key]:
-        columns = frozenset(self._form[1]) if self._form and self._form[1] else None
-        for _, datas in self.rows.batches():
-            yield from self.by_key(datas, columns)
-        for _, datas in self.deleted.batches() if self.deletions else ():
-            yield from map(unpack_tuples, datas)
-
-    def items(self) -> ItemsView[Key, Row | None]:
-        return _Items(self)
-
-    def values(self) -> ValuesView[Row | None]:
-        return _Values(self)
 
     # Reads by index
 
@@ -211,7 +191,6 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
             self._entries = [*(one for one in self._entries if one is not former), entries]
 
     def keys_with(self, index: Index, value: Any, limit: int | None = None) -> list[Key]:
-        """Return the first keys of the rows with a value."""
         if index.is_primary:
             return [] if self.get(value) is None else [value]
         if value is OUTSIDE:
@@ -220,7 +199,6 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         return [key for key, _ in islice(self._between(index, start, start + END, False, limit or BATCH_KEYS), limit)]
 
     def index_range(self, index: Index, near: Bound, far: Bound, reverse: bool, size: int) -> Iterator[Item]:
-        """Yield the keys and rows of the first `size` distinct entries from `near` towards `far`."""
         bounds = encode_bounds(
             index, *[bound and (bound[0], bound[1]) for bound in (near, far)[:: -1 if reverse else 1]]
         )
@@ -242,7 +220,6 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
             count *= 2
 
     def conflicting(self, index: ExclusionIndex, value: Any) -> Iterator[tuple[Any, Key]]:
-        """Yield the (value, key) pairs of the rows that conflict with a value."""
         for stored_key in conflicts.candidates(self.entries(index).space, index, value):
             yield from conflicts.among([self.item(stored_key)], index, value)
 
@@ -251,7 +228,6 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         return self.by_key(self.rows.get_many([stored_key])).popitem()
 
     def estimate(self, index: Index, start: Bound, stop: Bound) -> int:
-        """Count the rows of a short range. A long one is taken for a tenth of all."""
         space = self.rows if index.is_primary else self.entries(index).space
         count = len(space.read(*encode_bounds(index, start, stop), False, _COUNTED)[0])
         return count if count < _COUNTED else max(count, self.row_count // 10)
@@ -278,7 +254,6 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
             self._last = batch
 
     def discard(self, keys: Sequence[Key]) -> None:
-        """Forget the writes of some keys."""
         for at in range(0, len(keys), BATCH_KEYS):
             self._change([], [], (), (), keys[at : at + BATCH_KEYS])
 
@@ -327,7 +302,6 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
     # Copies
 
     def copy(self) -> "SpilledWrites":
-        """Return a copy at constant cost. If both are changed afterwards, the second one copies the bytes."""
         if not self.rows.is_frozen:
             spaces = self.rows, self.deleted, *(one.space for one in self._entries)
             self._unchanged.update({space.number: space for space in spaces})
@@ -409,24 +383,6 @@ class SpilledWrites(MutableMapping[Key, Row | None]):
         return writes
 
 
-class _Items(ItemsView[Key, Row | None]):
-    def __init__(self, writes: SpilledWrites) -> None:
-        super().__init__(writes)
-        self._batches = writes.batches
-
-    def __iter__(self) -> Iterator[tuple[Key, Row | None]]:
-        return chain.from_iterable(batch.items() for batch in self._batches())
-
-
-class _Values(ValuesView[Row | None]):
-    def __init__(self, writes: SpilledWrites) -> None:
-        super().__init__(writes)
-        self._batches = writes.batches
-
-    def __iter__(self) -> Iterator[Row | None]:
-        return chain.from_iterable(batch.values() for batch in self._batches())
-
-
 def _replacing(old: Iterable[bytes], new: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes | None]]:
     return [*dict.fromkeys(old).items(), *new]
 
@@ -445,12 +401,3 @@ def _bounded(space: KeySpace) -> Iterator[tuple[list[bytes], list[bytes]]]:
             stop = max(bisect_right(ends, ends[start] + PART_BYTES) - 1, start + 1)
             yield keys[start:stop], values[start:stop]
             start = stop
-
-
-def changed_among(store: TableStore, snapshot: int, writes: Writes) -> list[Key]:
-    """Return the written keys that commits after a snapshot have changed."""
-    if type(writes) is not SpilledWrites:
-        return store.changed_keys(snapshot, writes)
-    if store.version_count() < min(len(writes), _MOST_LISTED):
-        return list(writes.held(store.changed_keys(snapshot)))
-    return [key for batch in writes.batches() for key in store.changed_keys(snapshot, batch)]

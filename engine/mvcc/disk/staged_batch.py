@@ -49,7 +49,7 @@ def stage(
         contents = store._contents
         new = {index: build.space for index, build in built.items() if isinstance(build, DiskIndexBuild)}
         batch = StagedBatch(contents, {one: at for one in indexes if (at := new.get(one) or contents.spaces.get(one))})
-        if writes.staged is None or not writes.staged.covers(batch):
+        if not isinstance(writes.staged, StagedBatch) or not writes.staged.covers(batch):
             yield from batch.compare(store, writes)
             if len(writes) > FEW_ROWS or writes.size > BATCH_BYTES:
                 yield from batch.write_files(writes)
@@ -92,7 +92,7 @@ def _handing_over(store: DiskStore, version: int, writes: SpilledWrites) -> Call
 def _ingesting(store: DiskStore, version: int, writes: SpilledWrites) -> Callable[[], None]:
     contents = store._contents
     batch = StagedBatch(contents, {index: contents.space_of(index) for index in store.table.secondary_indexes()})
-    if (ahead := writes.staged) is not None and ahead.covers(batch):
+    if isinstance(ahead := writes.staged, StagedBatch) and ahead.covers(batch):
         batch = ahead
     else:
         sum(batch.compare(store, writes))

@@ -18,7 +18,7 @@ from exdbsql.commands.configuration.setting_definitions import milliseconds
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.disk.spilled_writes import changed_among
+from exdbsql.engine.mvcc.overlay import changed_among
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
