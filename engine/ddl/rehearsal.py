@@ -104,6 +104,8 @@ def rehearse(
         changes.update(change for change in changes_of(transaction) if change[0].definition.is_temporary)
     for store, writes in changes.items():
         if type(writes) is SpilledWrites:
+            if transaction is not None:
+                writes.thaw()  # This may copy them.
             kept = tables.indexes.get(store, {}).values()
             stage_writes(store, writes, dict.fromkeys((*store.secondary_indexes(), *kept)), rehearsal)
     check_ahead(database, tables.links, changes, known, rehearsal)

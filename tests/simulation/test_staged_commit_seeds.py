@@ -4,7 +4,6 @@ The checks are those of `EngineMachine`. Besides, names are unique in any case, 
 """
 
 from contextlib import suppress
-from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -140,15 +139,15 @@ class StagingMachine(SummaryMachine):
 
 
 class RehearsingMachine(StagingMachine):
-    """Each node stages and checks the rows of a plan on `board` after some entry, or never."""
+    """Each node stages and checks the rows of a plan on the shared `_board` after some entry, or never."""
 
     schema = StagingMachine.schema + "CREATE INDEX ON pet (owner); CREATE INDEX ON person (name);"
 
     level = large_rows.ROW_PIECES
 
-    def __init__(self, board, node_id):
+    def __init__(self, node_id):
         super().__init__(node_id)
-        self._board, self.rehearsed = board, 0
+        self.rehearsed = 0
 
     def _announce(self, transaction, stage):
         resolved = transaction.catalog and resolve(self.engine, transaction, transaction.catalog)
@@ -215,7 +214,11 @@ def test_staged_commits_are_atomic_and_certified(seeds):
 
 
 def rehearsing():
-    return {"machine": partial(RehearsingMachine, {}), "ranks": (1, 1, 1), "kind": RivalWorld}
+    return {
+        "machine": type("RehearsingMachine", (RehearsingMachine,), {"_board": {}}),
+        "ranks": (1, 1, 1),
+        "kind": RivalWorld,
+    }
 
 
 @pytest.mark.slow
