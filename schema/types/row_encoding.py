@@ -27,7 +27,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from datetime import date, datetime, timedelta
 from decimal import Decimal
 from functools import partial
-from operator import call
+from itertools import repeat
 from types import NoneType
 from typing import Any, Final, NamedTuple
 from uuid import UUID
@@ -117,14 +117,20 @@ class RowCodec:
         """Encode each row."""
         return list(map(self.encode if self._encoders else pack, rows))
 
-    def decode_many(self, datas: Collection[bytes], columns: object = None) -> list[Row]:
-        """Decode each row."""
+    def decode_many(self, datas: Collection[bytes], columns: frozenset[int] | None = None) -> list[Row]:
+        """Decode each row. If `columns` is given, the values at other positions may be None."""
         if len(datas) < _FEWEST_BY_COLUMN:
             return list(map(self.decode, datas))
+        if columns is not None and not columns:
+            return [(None,) * len(self._forms)] * len(datas)
         rows = stored_rows(datas)
         if not self._decoders:
             return list(rows)
-        return list(zip(*map(call, self.column_decoders, zip(*rows, strict=True)), strict=True))
+        decoded = [
+            _decode_column(form, stored) if columns is None or at in columns else repeat(None, len(rows))
+            for at, (form, stored) in enumerate(zip(self._forms, zip(*rows, strict=True), strict=True))
+        ]
+        return list(zip(*decoded, strict=True))
 
 
 def stored_rows(datas: Collection[bytes]) -> Sequence[Row]:

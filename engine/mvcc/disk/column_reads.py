@@ -10,7 +10,7 @@ from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, Bounds, first_part
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.entry_keys import END
 from exdbsql.engine.mvcc.disk.entry_values import EntryValues
-from exdbsql.engine.mvcc.disk.stored_columns import StoredColumns, split
+from exdbsql.engine.mvcc.disk.layouts import StoredColumns
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.row_encoding import unpacked
@@ -42,11 +42,11 @@ def read_columns(
         part = (entries[-1], part[1]) if reverse else (part[0], entries[-1] + b"\0")
     if reverse:
         entries, values = entries[::-1], values[::-1]
-    found = index and from_entries(contents, index, entries, values, positions - {ENTRIES})
+    found = from_entries(contents, index, entries, values, positions - {ENTRIES}) if index else None
     if found is None:
         if index and not all(values := contents.rows.get_many(values)):  # a concurrent commit
             entries, values = list(compress(entries, values)), list(filter(None, values))
-        found = split(contents.layouts, values, positions - {ENTRIES})
+        found = contents.layouts.split(values, positions - {ENTRIES})
     found[ENTRIES] = list, entries
     if is_kept:
         chunks = {at: (decode, pack(stored)) for at, (decode, stored) in found.items()}
@@ -71,5 +71,5 @@ def from_entries(
     if not in_key.issubset(readers[1].parts):
         return None
     found = readers[0].columns(entries, positions) | readers[1].columns(stored_keys, in_key)
-    decoders = contents.layouts._codec.column_decoders
+    decoders = contents.layouts.decoders
     return {at: (decoders[at], stored) for at, stored in found.items()} if len(found) == len(positions) else None

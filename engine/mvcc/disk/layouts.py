@@ -5,6 +5,8 @@ ALTER TABLE only adds a layout: an older row is converted on each read, until a 
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import repeat
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
@@ -12,10 +14,12 @@ from exdbsql.engine.mvcc.projection import Projection
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.types.row_encoding import RowCodec
+from exdbsql.schema.types.row_encoding import ColumnDecoder, RowCodec, stored_rows
 
 Item = tuple[Key, Row]
 Columns = frozenset[int] | None
+StoredColumns = dict[int, tuple[ColumnDecoder, Sequence[Any]]]
+"""Columns that are not yet decoded, by position. That of a hidden row id is -1."""
 
 _TAG_BYTES: Final = 3
 FIRST_TAG: Final = bytes(_TAG_BYTES)
@@ -32,14 +36,15 @@ class _Layout(NamedTuple):
 class Layouts:
     """The immutable list of a table's layouts. The last is that of its definition."""
 
-    __slots__ = ("_codec", "_key_of", "_key_positions", "_layouts", "_tag")
+    __slots__ = ("_codec", "_key_of", "_layouts", "_positions", "_tag", "decoders", "key_positions")
 
     def __init__(self, store: TableStore, layouts: Sequence[_Layout] = ()) -> None:
         layouts = layouts or [_present(store)]
         self._layouts = {number.to_bytes(_TAG_BYTES): layout for number, layout in enumerate(layouts)}
         self._tag, self._codec = max(self._layouts), layouts[-1].codec
         self._key_of: Callable[[Row], Key] | None = store.key_of
-        self._key_positions = frozenset(store.definition.key_positions)
+        self.key_positions = frozenset((-1,) if store.key_of is None else store.definition.key_positions)
+        self.decoders, self._positions = self._codec.column_decoders, range(len(layouts[-1].projection.positions))
 
     def projected(self, store: TableStore, projection: Projection) -> "Layouts":
         """Return the layouts of the table's next definition, which has the same keys."""
@@ -74,14 +79,37 @@ class Layouts:
         if len(tags) != 1:
             items = list(map(self.decode, datas))
             return [key for key, _ in items], [row for _, row in items]
-        codec, projection = self._layouts[tags.pop()]
         if columns is not None:
-            needed = [projection.positions[at] for at in columns | self._key_positions]
-            needed.append(projection.width - 1 if self._key_of is None else None)
-            columns = frozenset(at for at in needed if at is not None)
-        stored = codec.decode_many(list(map(_payload, datas)), columns)
+            return self.join(self.split(datas, columns | self.key_positions), len(datas), True)
+        codec, projection = self._layouts[tags.pop()]
+        stored = codec.decode_many(list(map(_payload, datas)))
         rows = list(map(projection.convert, stored))
         return list(map(itemgetter(-1), stored) if self._key_of is None else map(self._key_of, rows)), rows
+
+    def split(self, datas: Sequence[bytes], positions: frozenset[int]) -> StoredColumns:
+        """Return some columns of stored rows. Rows of several layouts are converted to the present one first."""
+        if not positions:
+            return {}
+        if len(tags := set(map(_tag, datas))) != 1:
+            converted = iter(self.encode(*self.decode_many([one for one in datas if _tag(one) != self._tag])))
+            datas, tags = [one if _tag(one) == self._tag else next(converted) for one in datas], {self._tag}
+        codec, projection = self._layouts[tags.pop()]
+        rows, found = stored_rows(list(map(_payload, datas))), StoredColumns()
+        for at in positions:
+            if (stored := at if at < 0 else projection.positions[at]) is None:
+                found[at] = partial(map, projection.constants.__getitem__), [at] * len(rows)
+            else:
+                found[at] = codec.column_decoders[stored], list(map(itemgetter(stored), rows))
+        return found
+
+    def join(self, columns: StoredColumns, count: int, with_keys: bool) -> tuple[list[Key], list[Row]]:
+        """Decode columns into keys and rows. The other values are None."""
+        decoded = {at: decode(stored) for at, (decode, stored) in columns.items()}
+        values = [decoded[at] if at in columns else repeat(None, count) for at in self._positions]
+        rows = list(zip(*values, strict=True)) if columns and values else [(None,) * len(values)] * count
+        if not with_keys:
+            return [], rows
+        return list(decoded[-1] if self._key_of is None else map(self._key_of, rows)), rows
 
     def to_wire(self) -> list[Any]:
         """Return the form for a checkpoint."""

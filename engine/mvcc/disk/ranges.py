@@ -11,7 +11,6 @@ from exdbsql.engine.mvcc.disk.column_cache import ENTRIES
 from exdbsql.engine.mvcc.disk.column_reads import from_entries, read_columns
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.layouts import Columns
-from exdbsql.engine.mvcc.disk.stored_columns import join
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.shortcuts import FilteredColumns
 from exdbsql.engine.mvcc.storage import NEWEST
@@ -82,7 +81,7 @@ def read_stretch(
     layouts, versions = contents.layouts, contents.versions
     with_keys = with_keys or versions.latest > snapshot
     if columns is not None and with_keys:
-        columns |= layouts._key_positions or {-1}
+        columns |= layouts.key_positions
     # A read at NEWEST may see a bulk change in progress, which evicts no chunks.
     is_long = size >= _LONG_READ and snapshot < NEWEST and bounds[0] < bounds[1]
     if columns is None or not is_long or (len(columns) > _FEW_COLUMNS and contents.is_small):
@@ -92,7 +91,7 @@ def read_stretch(
             contents, index, bounds, reverse, columns | {ENTRIES} if with_keys else columns
         )
         rest = None if part == bounds else part[not reverse]
-        newest = Stretch(list(found[ENTRIES][1]) if with_keys else [], *join(layouts, found, count, with_keys), rest)
+        newest = Stretch(list(found[ENTRIES][1]) if with_keys else [], *layouts.join(found, count, with_keys), rest)
         for values in newest[:3] if reverse else ():
             values.reverse()
     if versions.latest <= snapshot:
@@ -119,7 +118,7 @@ def _by_rows(
     entries, values = batch = (space.read_cached if is_cached else space.read)(bounds[0], bounds[1], reverse, size)
     rest = None if is_last(batch, size) else beyond(entries[-1], reverse)
     if not is_cached:
-        return Stretch(entries, *contents.layouts.decode_many(values), rest)
+        return Stretch(entries, *contents.layouts.decode_many(values, columns), rest)
     if (
         index
         and columns is not None
@@ -128,7 +127,7 @@ def _by_rows(
     ):
         found = from_entries(contents, index, entries, values, columns)
         if found is not None:
-            return Stretch(entries, *join(contents.layouts, found, len(entries), with_keys), rest)
+            return Stretch(entries, *contents.layouts.join(found, len(entries), with_keys), rest)
     items = contents.cached_items(entries, values, writes) if index is None else contents.items(values)
     if not all(items):  # a concurrent commit
         entries, items = list(compress(entries, items)), list(filter(None, items))

@@ -4,14 +4,14 @@ from collections.abc import Collection, Iterable
 from operator import eq, itemgetter
 from typing import Any
 
-from exdbsql.schema.base.preemption import give_way
-from exdbsql.schema.types.codec import is_identical
-from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.disk.key_space import KeySpace
+from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.disk.entry_keys import END, encode_value, entry_keys
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import Error
+from exdbsql.schema.types.codec import is_identical
 from exdbsql.schema.types.key_encoding import encode_key
 
 

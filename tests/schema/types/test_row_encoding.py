@@ -12,7 +12,7 @@ from stored_values import KINDS, MOOD, PERSON, values_of
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.composite_types import composite_type
-from exdbsql.schema.types.row_encoding import RowCodec, stored_rows
+from exdbsql.schema.types.row_encoding import RowCodec
 from exdbsql.schema.types.type_names import parse_type
 from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.json_text import MAX_DEPTH
@@ -53,11 +53,11 @@ def test_extreme_documents():
     check_round_trip([parse_type("jsonb")], [(Jsonb.parse(text),) for text in texts])
 
 
-def test_single_columns():
+@pytest.mark.parametrize("columns", [(), (0,), (1, 2)])
+def test_some_columns(columns):
     codec, row = RowCodec(map(parse_type, ("int", "numeric", "jsonb"))), (1, Decimal("1.50"), Jsonb([1]))
-    (stored,) = stored_rows([codec.encode(row)])
-    for at, decode in enumerate(codec.column_decoders):
-        assert list(decode([stored[at]] * 9)) == [row[at]] * 9
+    expected = tuple(value if at in columns else None for at, value in enumerate(row))
+    assert codec.decode_many([codec.encode(row)] * 9, frozenset(columns)) == [expected] * 9
 
 
 def test_threads_share_a_codec():

@@ -90,12 +90,12 @@ def test_the_index_supplies_only_exact_values(connect, monkeypatch, kind):
     both(con, "INSERT INTO {t} (a, v) VALUES " + ", ".join(rows))
     con.commit()
     if kind in EXACT:
-        monkeypatch.delattr(column_reads, "split")
+        monkeypatch.delattr(contents.Layouts, "split")
     for _ in range(2):
         both(con, "SELECT id, format('%L', v), b FROM {t} WHERE a = 1 ORDER BY id + 0")
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", [0, 3, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (1, 2))])
 def test_commits_own_writes_and_old_snapshots(connect, seed):
     chance, writer, reader = random.Random(seed), filled(connect(), "PRIMARY KEY" * (seed % 2)), connect()
     for step in range(60):
