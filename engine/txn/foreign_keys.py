@@ -23,6 +23,7 @@ from exdbsql.engine.txn.constraints import altered_table_conflict
 from exdbsql.engine.txn.reads import NEWEST_READS, Reads
 from exdbsql.engine.txn.reference_casts import Cast, column_cast, key_cast
 from exdbsql.engine.txn.referenced_trees import ReferencedTree, WithLeaves
+from exdbsql.engine.txn.table_scan import reads_disk
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.base.preemption import yielding
@@ -188,44 +189,46 @@ class Reference:
             return None if reads.get(one.parent, wanted) is None else wanted
         return next((key for key, _ in reads.seek_items(index, wanted)), None)
 
-    def children_seen(self, reads: Reads, values: Mapping[Value, object]) -> list[tuple[Value, Key, Row]]:
-        """(value, key, row) of the referencing rows that the transaction sees."""
+    def children_seen(self, reads: Reads, values: Mapping[Value, object]) -> Iterable[tuple[Value, Key, Row]]:
+        """(value, key, row) of the referencing rows that the transaction sees. They may be read on demand."""
         _refuse_made_anew(self.child, reads)
         lookup, read = self.children, self.child_value
         if lookup is None:
             return self._search_children(reads, values)
+        if reads_disk(reads, self.child):
+            return (
+                (one, *item) for one in yielding(values) for item in reads.seek_items(lookup.index, lookup.value(one))
+            )
         items = reads.seek_many_items(
             lookup.index, values if lookup.reorder is None else [*map(lookup.reorder, values)]
         )
         given = dict(zip(values, values, strict=True)) if items else {}  # 1.0 references 1.00
         return [(given[read(row)], key, row) for key, row in items]
 
-    def _search_children(self, reads: Reads, values: Mapping[Value, object]) -> list[tuple[Value, Key, Row]]:
+    def _search_children(self, reads: Reads, values: Mapping[Value, object]) -> Iterable[tuple[Value, Key, Row]]:
         if self.cast is not None:
             return self._cast_children(reads, values)
         lookup = self.by_prefix
         if lookup is None or (len(values) - 1) * _ROWS_PER_RANGE > self.child.count():
             read = self.child_value
-            return [(v, key, row) for key, row in self._candidates(reads, values) if (v := read(row)) in values]
-        found: list[tuple[Value, Key, Row]] = []
-        for value in values:
-            prefix = (value,) if self.width == 1 else lookup.value(value)
-            found += [(value, key, row) for key, row in reads.range_items(lookup.index, prefix, prefix)]
-        return found
+            return ((v, key, row) for key, row in self._candidates(reads, values) if (v := read(row)) in values)
+        prefixes = ((value, (value,) if self.width == 1 else lookup.value(value)) for value in yielding(values))
+        return (
+            (value, *item) for value, prefix in prefixes for item in reads.range_items(lookup.index, prefix, prefix)
+        )
 
-    def _cast_children(self, reads: Reads, values: Mapping[Value, object]) -> list[tuple[Value, Key, Row]]:
-        found, stored = [], itemgetter(*self.child_positions)
+    def _cast_children(self, reads: Reads, values: Mapping[Value, object]) -> Iterable[tuple[Value, Key, Row]]:
+        stored = itemgetter(*self.child_positions)
         for key, row in self._candidates(reads, values):
             if (value := self.child_value(row)) in values:
-                found.append((value, key, row))
+                yield value, key, row
             elif stored(row) in values and self.parent_key_seen(reads, value) is None:  # See `normalized`.
-                found.append((stored(row), key, row))
-        return found
+                yield stored(row), key, row
 
     def _candidates(self, reads: Reads, values: Collection[Value]) -> Iterable[tuple[Key, Row]]:
         """Items that include the referencing rows: those that match in the most selective column, or else all."""
         if not self.by_part or len(values) * _ROWS_PER_RANGE > self.child.count():
-            return reads.items(self.child)
+            return yielding(reads.items(self.child))
         index, at = max(self.by_part, key=lambda one: self.child.distinct(one[0], 1) or 0)
         found: dict[Key, Row] = {}
         for part in dict.fromkeys(one if self.width == 1 else one[at] for one in values if not self.is_null(one)):

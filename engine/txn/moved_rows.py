@@ -13,6 +13,7 @@ from typing import Final
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.constraints import write_conflict
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import ConflictError
 
@@ -21,6 +22,9 @@ Origins = dict[Key, Key | None]
 
 In a commit, the key None may have the committed keys of all rows that have departed.
 """
+
+UNRECORDED: Final = None
+"""Among the departed keys: the commit has too many origins to carry, so any row that it has changed may have moved."""
 
 _DEPARTED: Final = object()
 
@@ -50,6 +54,8 @@ def moved_keys(store: TableStore, keys: Collection[Key], snapshot: int) -> dict[
     commits, moved = store.moves, dict[Key, Key | None]()
     origins = {key: key for key in keys}
     for _, targets in yielding(commits[bisect_right(commits, snapshot, key=itemgetter(0)) :]):
+        if targets.get(UNRECORDED) is _DEPARTED and (changed := store.changed_keys(snapshot, origins)):
+            raise write_conflict(store, changed[0], None)
         step = {origins.pop(key): targets[key] for key in origins.keys() & targets.keys()}
         if any(key is _DEPARTED for key in step.values()):
             raise ConflictError(

@@ -11,6 +11,7 @@ from typing import Any, Final, TypeVar
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.large.backlog import room_for
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.transaction import Transaction
@@ -49,6 +50,8 @@ def lock_rows(
         if txn.isolation != READ_COMMITTED:
             raise constraints.write_conflict(store, key, None)
         txn.note_newer(store, key, row)
+    if changed and (count := len(txn.newer_rows or ())) > _SINGLE_ROWS and count > room_for(txn, changed.items()):
+        txn.summarize_newer(store)
     if gone := {key for key, row in changed.items() if row is None}:  # Their locks would delay new rows.
         txn.locker.unlock([(rows_of(store), gone, mode)])
     return changed

@@ -31,7 +31,8 @@ from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.journal import Journal
 from exdbsql.engine.txn.large import spilling
-from exdbsql.engine.txn.moved_rows import Origins
+from exdbsql.engine.txn.large.backlog import most_keys
+from exdbsql.engine.txn.moved_rows import UNRECORDED, Origins
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.reinsertions import Reinsertions
@@ -255,18 +256,38 @@ class Transaction(Reads):
         """Set the origins of some keys, and return their previous ones."""
         if store not in self.origins:
             self.origins = {**self.origins, store: {}}
-        origins = self.origins[store]
+        origins, database = self.origins[store], self._database
+        if self.is_bulk and len(origins) > most_keys(database) and not self.reinsertions and database.has_level_4():
+            if self.departures.get(store.definition.id, [])[-1:] != [UNRECORDED]:
+                self.note_departure(store, UNRECORDED)
+            return [None] * len(new)
         previous = {key: origins.get(key, key) for key in new}
         if self.journal is not None:
             self.journal.append((origins.update, previous))
         origins.update(new)
         return [*previous.values()]
 
+    def note_departure(self, store: TableStore, origin: Key) -> None:
+        """Add a committed key to `departures`."""
+        if (keys := self.departures.get(store.definition.id)) is None:
+            self.departures = {**self.departures, store.definition.id: (keys := [])}
+        keys.append(origin)
+        if self.journal is not None:
+            self.journal.append((keys.pop,))
+
     def note_newer(self, store: TableStore, key: Key, row: Row | None) -> None:
         """Record that the statement goes on with the newest version of a locked row."""
         if self.newer_rows is None:
             self.newer_rows = {}
         self.newer_rows[store, key] = row
+
+    def summarize_newer(self, store: TableStore) -> None:
+        """Replace a table's `newer_rows` by the key None, with the version up to which its writes are checked."""
+        with self._database.commit_lock:
+            if store in self.by_table:
+                self.check_writes(self.by_table[store])
+            self.newer_rows = {place: row for place, row in (self.newer_rows or {}).items() if place[0] is not store}
+            self.newer_rows[store, None] = (store.changed_at,)
 
     # Statements and savepoints
 
@@ -559,6 +580,8 @@ class Transaction(Reads):
         store, snapshot = overlay.store, self.snapshot
         if (store.dropped or (store.renamed_at > snapshot and not allows_rename)) and overlay.writes:
             raise constraints.missing_table_conflict(store.name)
+        if self.newer_rows and (checked := self.newer_rows.get((store, None))):
+            snapshot = max(snapshot, *checked)
         if store.changed_at > snapshot:
             if self.released is not None:
                 self.check_stale_keys(store)

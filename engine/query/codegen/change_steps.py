@@ -22,6 +22,7 @@ from exdbsql.engine.query.ir.statements import (
 )
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, uses_large_objects
 from exdbsql.engine.txn.lock_needs import key_columns
+from exdbsql.engine.txn.writes.conflicts import arbiter_indexes
 from exdbsql.schema.base.lock_modes import PROBE, REPLACED, UPDATED
 from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.table import Table
@@ -134,9 +135,37 @@ def queues_events(change: Change, catalog: Catalog) -> bool:
         return any(keys_to_rows(catalog.dictionary, table.name))
     if not (assigned := _updated_columns(change)):
         return False
+    return _changes_identity(table, assigned, catalog) or not all(key.is_valid for key in table.foreign_keys)
+
+
+def _changes_identity(table: Table, assigned: frozenset[int], catalog: Catalog) -> bool:
+    """Whether one of the columns is part of the primary key, or is referenced."""
     referenced = [name for _, key in keys_to_rows(catalog.dictionary, table.name) for name in key.parent_columns]
-    keys = *table.key_positions, *table.column_positions(tuple(referenced))
-    return not (assigned.isdisjoint(keys) and all(key.is_valid for key in table.foreign_keys))
+    return not assigned.isdisjoint((*table.key_positions, *table.column_positions(tuple(referenced))))
+
+
+def may_reorder(change: Change, catalog: Catalog) -> bool:
+    """Whether a MERGE or an upsert may write its updated rows before the new rows that precede them."""
+    table = change.row.table
+    if change.row.firing is not None or change.row.is_view:
+        return False
+    if isinstance(change, Merge):
+        sets = (
+            assigned_columns(change.row, one.row, change.target_rel) for one in change.whens if one.action == "update"
+        )
+        return table.partition_key is None and not any(_changes_identity(table, one, catalog) for one in sets)
+    if not isinstance(change, Insert) or (conflict := change.conflict) is None:
+        return False
+    indexes = arbiter_indexes(catalog.table(table.name), tuple(key.name for key in conflict.arbiters))
+    if not all(index.unique for index in indexes) or table.partition_key is not None:
+        return False
+    if (values := conflict.new_row) is None:
+        return True
+    if len(indexes) != 1 or indexes[0].is_computed:
+        return False
+    positions = indexes[0].positions
+    assigned = _updated_columns(change) - {at for at in positions if is_column(values[at], conflict.excluded_rel, at)}
+    return assigned.isdisjoint(positions) and not _changes_identity(table, assigned, catalog)
 
 
 def final_checks(change: Change, catalog: Catalog, *, only_updates: bool = False) -> list[str]:

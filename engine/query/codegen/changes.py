@@ -37,6 +37,7 @@ from exdbsql.engine.query.ir.statements import (
 from exdbsql.engine.query.ir.volatility import called_routines, differs_per_row, evaluated_parts, is_volatile
 from exdbsql.engine.txn.large import pending_rows
 from exdbsql.engine.txn.triggers.relations import NO_TRIGGERS
+from exdbsql.engine.txn.writes.conflicts import arbiter_indexes
 from exdbsql.engine.txn.writes.statement import Target
 
 
@@ -81,9 +82,10 @@ class ChangeCompiler:
         self.has_one_row = steps.has_one_row(change.source)
         self.has_batches = steps.has_batches(statement.bound, change, is_observed=statement.is_observed)
         depends_on_earlier = isinstance(change, Merge) or (isinstance(change, Insert) and change.conflict is not None)
-        self.writes_singly = statement.is_observed or depends_on_earlier or self.has_one_row
-        self.writes_singly |= statement.bound.setting_changes == "expected"
+        self.writes_singly = statement.is_observed or self.has_one_row or statement.bound.setting_changes == "expected"
         self.on_demand = not self.has_one_row and self._must_take_turns()
+        self.is_buffered = not (self.writes_singly or self.on_demand) and steps.may_reorder(change, module.database)
+        self.writes_singly |= depends_on_earlier
         if self.on_demand:
             module.pipelined.on_demand(change.source)
         if self.has_one_row and not statement.bound.tables:
@@ -125,6 +127,7 @@ class ChangeCompiler:
         self.frame.lines += [
             f"{self.result} = {'[]' if change.returning else 0}",
             *["changed = {}"] * bool(self.checks),
+            *["held_insert, held_update, held_delete = [], ({}, {}), ({}, {})"] * self.is_buffered,
             *lines,
         ]
         if self.target:
@@ -132,12 +135,23 @@ class ChangeCompiler:
         return self.result
 
     def _flushing(self) -> list[str]:
-        return []
+        """Write the rows that `_storing` has buffered."""
+        lines = []
+        for event in ("DELETE", "UPDATE") if self.is_buffered else ():
+            if event in self.triggers:
+                held = f"held_{event.lower()}"
+                writing = self._changing(event, f"{held}[0]", f"{held}[1]")
+                lines += [f"if {held}[0]:", f"    {writing}", f"    {held} = {{}}, {{}}"]
+        if self.is_buffered and "INSERT" in self.triggers:
+            inserting = indented([*self._inserting("held_insert"), "held_insert = []"])
+            lines += ["keys = ()", "if held_insert:", *inserting]
+        return lines
 
     def _batches(self, head: str, body: list[str], *, has_seen: bool = False, writing: Sequence[str] = ()) -> list[str]:
         """Run `body` for each batch of the loop `head`. Then run `writing` for all ``writes``, and check the keys."""
         checks = [f"{check}(txn, {self.store}, changed)" for check in self.checks]
-        before, body = ["seen = set()"] * has_seen, body + self._flushing()
+        before = ["seen = set()"] * has_seen
+        body = body if self.is_buffered and isinstance(self.change, Insert) else body + self._flushing()
         if not self.has_batches:
             return [*before, *body, *writing, *checks]
         state, after = self.statement, list[str]()
@@ -210,7 +224,7 @@ class ChangeCompiler:
         )
         updating = self._updating_conflict(conflict)
         if may_repeat:
-            inserting.append("seen.update(keys)")
+            inserting += [] if self.is_buffered else ["seen.update(keys)"]
             updating = ["if key in seen:", "    conflicts_twice()", *updating, f"seen.add({self.new_key})"]
         body = [
             f"key, old = {self._searching('find_conflict', conflict, 'row')}",
@@ -232,7 +246,15 @@ class ChangeCompiler:
                 "if txn.takes_locks:",
                 "    rows = " + self._searching("lock_proposed", conflict, f"rows, {mode}"),
             ]
-        return lines + self._loop("for row in rows:", body)
+        if not self.is_buffered:
+            return lines + self._loop("for row in rows:", body)
+        store = self.module.database.table(self.change.row.table.name)
+        indexes = self.module.bind("indexes", arbiter_indexes(store, tuple(key.name for key in conflict.arbiters)))
+        body = self._loop(
+            f"for row, (key, old) in zip(rows, {self._searching('find_conflicts', conflict, 'rows')}):", body[1:]
+        )
+        body += self._flushing() + ["seen.update(keys)"] * may_repeat
+        return [*lines, f"for rows in independent_rows({indexes}, rows):", *indented(body)]
 
     def _searching(self, function: str, conflict: OnConflict, arguments: str) -> str:
         arbiters = self.module.bind("arbiters", tuple(key.name for key in conflict.arbiters))
@@ -333,10 +355,13 @@ class ChangeCompiler:
 
     def _storing(self, event: str) -> list[str]:
         if event == "INSERT":
-            return self._inserting("(row,)")
+            return ["held_insert.append(row)"] if self.is_buffered else self._inserting("(row,)")
         if self.statement.is_observed:
             return [f"statement.write_row({self.triggers[event]}, {self.store}, key, old, {_new(event)})"]
         lines = [self._changing(event, f"{{key: {_new(event)}}}", "{key: old}")]
+        if self.is_buffered:  # A deletion must not free the key of an earlier new row.
+            lines = ["if held_insert:", *indented(self._flushing())] * (event == "DELETE")
+            lines.append(f"held_{event.lower()}[0][key], held_{event.lower()}[1][key] = {_new(event)}, old")
         if self.checks and steps.final_checks(self.change, self.module.database, only_updates=True):
             lines.append("changed.setdefault(key, old)")
         return lines

@@ -15,6 +15,7 @@ from typing import Any, Final
 from exdbsql.engine.query.functions.conversions import NAME_CONVERSION
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library.array_values import map_array
+from exdbsql.engine.query.runtime.spilling.row_file import RowFile
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.types.sql_types import REAL, RECORD, SqlType
 from exdbsql.schema.values.array import Array
@@ -89,6 +90,8 @@ def with_output_forms(
 
     def run_and_convert(*arguments: Any) -> Any:
         rows = run(*arguments)
+        if type(rows) is RowFile:
+            return rows.mapped(converted)
         return map(converted, rows) if is_lazy else rows and list(map(converted, rows))
 
     return run_and_convert

@@ -6,7 +6,7 @@ from exdbsql.engine.query.runtime.large_changes import all_found, all_locked, pu
 from exdbsql.engine.txn.large.backlog import bounded_keys
 from exdbsql.engine.txn.large.pending_rows import source_batches, target_batches
 from exdbsql.engine.txn.row_locks import in_batches, lock_found
-from exdbsql.engine.txn.writes.conflicts import find_conflict, lock_proposed
+from exdbsql.engine.txn.writes.conflicts import find_conflict, find_conflicts, independent_rows, lock_proposed
 from exdbsql.engine.txn.writes.references import check_references
 from exdbsql.engine.txn.writes.rows import check_keys, insert_rows
 from exdbsql.engine.txn.writes.statement import Statement
@@ -44,10 +44,11 @@ def write_check_violation(kind: str, name: str, table: str) -> NoReturn:
     raise ProgrammingError(message, sqlstate=INSUFFICIENT_PRIVILEGE)
 
 
-_STEPS: Final = lock_found, in_batches, lock_proposed, find_conflict, insert_rows, check_keys, check_references
+_STEPS: Final = lock_found, in_batches, insert_rows, check_keys, check_references, Statement
+_UPSERTS: Final = lock_proposed, independent_rows, find_conflict, find_conflicts
 _BOUNDS: Final = all_found, all_locked, source_batches, target_batches, put_aside, taken_back, spill_result
 
 NAMES: Final[dict[str, object]] = {
     one.__name__: one
-    for one in (*_STEPS, *_BOUNDS, bounded_keys, Statement, merges_twice, conflicts_twice, write_check_violation)
+    for one in (*_STEPS, *_BOUNDS, *_UPSERTS, bounded_keys, merges_twice, conflicts_twice, write_check_violation)
 }

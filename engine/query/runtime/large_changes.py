@@ -62,7 +62,6 @@ def spill_result(txn: Transaction, file: RowFile | None, rows: list[Row]) -> Row
     """Move rows of RETURNING to `file`, and return it. It is created once the rows are too large."""
     if file or len(rows) > room_for(txn, reversed(rows)):
         file = file or RowFile(work_area(txn))
-        for chunk, _ in work_area(txn).chunks(rows):
-            file.append(chunk)
+        file.extend(rows)
         rows.clear()
     return file

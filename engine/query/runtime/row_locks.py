@@ -19,6 +19,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.partitions.tree import Leaf
 from exdbsql.engine.query.ir.plan import RowLock
 from exdbsql.engine.txn.constraints import write_conflict
+from exdbsql.engine.txn.large.backlog import room_for
 from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.row_locker import RowLocker
 from exdbsql.engine.txn.row_locks import changed_rows, follow_moves, lock_rows
@@ -33,6 +34,7 @@ Run = Callable[[Any, tuple[Any, ...]], Any]
 
 _SPARE_ROWS: Final = 16
 _GROWTH: Final = 8
+_MOST_ROWS: Final = 512
 
 
 class LockedTable(NamedTuple):
@@ -103,6 +105,9 @@ def best_first(first: Callable[[int | None], list[Row]], count: int | None, tabl
 class QueryLocks:
     """One run of a locking clause. `reader` is the view of the tables that the query scans."""
 
+    _is_large = False
+    """Whether the commit relies on the locks of further rows alone, and keeps no copies to compare."""
+
     def __init__(self, txn: Transaction, reader: Transaction, tables: Sequence[LockedTable]) -> None:
         self._txn, self._reader, self._tables, self._snapshot = txn, reader, tables, reader.snapshot
 
@@ -112,7 +117,9 @@ class QueryLocks:
         `wanted` takes the number of rows so far, and returns how many more are certain to be read, or None for all.
         """
         rest, count = iter(source), 0
-        while batch := list(islice(rest, wanted(count))):
+        while batch := list(islice(rest, _MOST_ROWS if (more := wanted(count)) is None or more > _MOST_ROWS else more)):
+            if count >= _MOST_ROWS and self._txn.takes_locks and not self._is_large:
+                self._is_large = count > room_for(self._txn, batch) and self._txn._database.has_level_4()
             if self._txn.given_values.locker is not None:
                 batch = self._locked(batch)
             count += len(batch)
@@ -147,7 +154,8 @@ class QueryLocks:
             newest = follow_moves(txn, store, keys, changed, mode, self._snapshot)
             rows = list(_surviving(rows, table, newest, newer))
             keys = [newest[key][0] if key in newest else key for key in map(table.key, rows)]
-        txn.locker.selected.append((store, keys, mode, self._snapshot))
+        if not self._is_large or store.kind is TableKind.DISTRIBUTED:
+            txn.locker.selected.append((store, keys, mode, self._snapshot))
         return rows
 
     def _is_own_change(self, store: TableStore, key: Key) -> bool:

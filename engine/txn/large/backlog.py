@@ -7,20 +7,28 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.record_file import RecordFile
 from exdbsql.engine.disk.spilled_map import SpilledMap
+from exdbsql.engine.txn.large import spilling
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.value_size import memory_size
 
 if TYPE_CHECKING:
+    from exdbsql.engine.txn.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
 
 _MOST_BYTES: Final = 32 << 20
 _ENTRY_BYTES: Final = 64
 _SAMPLE: Final = 4
+_KEY_BYTES: Final = 256
 _RECENT_KEYS: Final = 2048
 
 Part = tuple[Any, Sequence[Any]]
 """A label, which stays in memory, and its items."""
+
+
+def most_keys(database: "EngineState") -> int:
+    """How many row locks, or other entries for single keys, a transaction may keep."""
+    return max(spilling.MOST_KEYS, database.placement.spill_bytes // _KEY_BYTES)
 
 
 def room_for(txn: "Transaction", items: Iterable[Any]) -> int:
@@ -42,27 +50,43 @@ class Backlog:
         return self._count
 
     def __iter__(self) -> Iterator[Any]:
-        return chain.from_iterable(items for at in range(len(self._file)) for _, items in self._record(at))
+        return chain.from_iterable(items for at in range(len(self._file)) for _, items in self.record(at))
 
-    def add(self, parts: Iterable[tuple[Hashable, Collection[Any]]]) -> None:
-        """Append parts, which are read back together."""
+    def add(self, parts: Iterable[tuple[Hashable, Collection[Any]]]) -> int:
+        """Append parts, and return the number of the last record."""
         labels = self._labels
         if record := [(labels.setdefault(label, len(labels)), [*items]) for label, items in parts if items]:
             self._file.append(pack(record))
             self._count += sum(len(items) for _, items in record)
+        return len(self._file) - 1
 
     def drain(self) -> Iterator[Part]:
         """Yield the parts that no call has yielded, including those that are added meanwhile."""
         while self._unread or self._next < len(self._file):
             if not self._unread:
-                self._unread += self._record(self._next)
+                self._unread += self.record(self._next)
                 self._next += 1
             yield self._unread.popleft()
 
-    def _record(self, number: int) -> list[Part]:
+    def record(self, number: int) -> list[Part]:
+        """The parts of one call of `add`."""
         give_way()
         labels = [*self._labels]
         return [(labels[at], items) for at, items in unpack_tuples(self._file.read(number))]
+
+
+def gathered(txn: "Transaction", items: Iterable[Any]) -> list[Any] | Backlog:
+    """Read all items now. They go to disk if they are too large."""
+    rest, backlog = iter(items), None
+    while len(held := [*islice(rest, _SAMPLE)]) == _SAMPLE:
+        held += islice(rest, room := room_for(txn, held))
+        if len(held) <= room:
+            break
+        backlog = backlog or Backlog(txn)
+        backlog.add([(None, held)])
+    if backlog:
+        backlog.add([(None, held)])
+    return backlog or held
 
 
 class SpilledKeys:

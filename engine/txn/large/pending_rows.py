@@ -91,6 +91,7 @@ def target_batches(txn: Transaction, store: TableStore, items: Iterable[Any]) ->
         return
     rest, count = iter(items), min(_FIRST_ROWS, ONE_BATCH)
     for first in rest:
+        give_way()
         before = sum(overlay.size for overlay in txn.by_table.values())
         yield chain((first,), islice(rest, count - 1))
         size = sum(overlay.size for overlay in txn.by_table.values()) - before

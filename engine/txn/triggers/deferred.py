@@ -1,10 +1,11 @@
 """The events of deferred constraint triggers, which fire at the commit or at SET CONSTRAINTS ... IMMEDIATE."""
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.txn.large.backlog import Backlog, room_for
 from exdbsql.engine.txn.routine_host import TriggerFunction
 from exdbsql.engine.txn.triggers.relations import CompiledTrigger
 from exdbsql.schema.base.preemption import give_way, preempted
@@ -22,16 +23,24 @@ if TYPE_CHECKING:
 EVENT_BYTES: Final = 120
 """The memory of a queued event, without its rows."""
 
+_MEASURED_EVERY: Final = 16
+
 DeferredEvent = tuple[CompiledTrigger, Row | None, Row | None]
 
 
 class DeferredEvents(NamedTuple):
-    """An immutable list, so that a savepoint can keep it. `total` and `relations` include the earlier events."""
+    """An immutable list, so that a savepoint can keep it.
+
+    Attributes:
+        last: an event, or the number of a record of events in `file`.
+        total: the events in memory. Like `relations`, it includes the earlier ones.
+    """
 
     earlier: "DeferredEvents | None"
-    events: list[DeferredEvent]
+    last: DeferredEvent | int
     total: int
     relations: frozenset[str]
+    file: Backlog | None
 
 
 def check_memory(txn: "Transaction", events: int) -> None:
@@ -41,42 +50,50 @@ def check_memory(txn: "Transaction", events: int) -> None:
         txn._database.check_growth([(one.store, one.writes) for one in txn.overlays], txn.bytes_bound + size, size)
 
 
-def defer(txn: "Transaction", events: list[DeferredEvent]) -> None:
-    """Add events to the transaction's queue."""
-    earlier = txn.deferred_events
-    total, relations = (0, frozenset[str]()) if earlier is None else (earlier.total, earlier.relations)
-    names = {event[0].call.trigger.relation for event in events}
-    relations = relations if names <= relations else relations | names
-    txn.deferred_events = DeferredEvents(earlier, events, total + len(events), relations)
+def defer(txn: "Transaction", event: DeferredEvent) -> None:
+    """Add an event to the transaction's queue."""
+    earlier, name = txn.deferred_events, event[0].call.trigger.relation
+    total, relations, file = (0, frozenset[str](), None) if earlier is None else earlier[2:]
+    relations = relations if name in relations else relations | {name}
+    if txn.has_spilled and not total % _MEASURED_EVERY and total > room_for(txn, [event[1:]]):
+        events, file = [event], file or Backlog(txn)
+        while earlier is not None and not isinstance(earlier.last, int):
+            events.append(earlier.last)
+            earlier = earlier.earlier
+        record = file.add((one[0], one[1:]) for one in reversed(events))
+        txn.deferred_events = DeferredEvents(earlier, record, 0, relations, file)
+    else:
+        txn.deferred_events = DeferredEvents(earlier, event, total + 1, relations, file)
 
 
 def _in_order(queue: DeferredEvents | None) -> Iterator[DeferredEvent]:
     parts = []
     while queue is not None:
-        parts.append(queue.events)
+        parts.append(queue)
         queue = queue.earlier
-    for events in reversed(parts):
-        yield from events
+    for part in reversed(parts):
+        if not isinstance(part.last, int):
+            yield part.last
+        elif part.file is not None:
+            yield from ((trigger, old, new) for trigger, (old, new) in part.file.record(part.last))
 
 
 def fire_deferred(txn: "Transaction", *, at_commit: bool) -> None:
     """Fire all deferred events, or those that are no longer deferred. That includes the events that they cause."""
-    while True:
-        due: list[DeferredEvent] = []
-        kept: list[DeferredEvent] = []
-        for event in _in_order(txn.deferred_events):
-            trigger = None if at_commit else _current_trigger(txn, event[0])
-            (kept if trigger and txn.deferral.defers(trigger) else due).append(event)
-        if not due:
+    while (queue := txn.deferred_events) is not None:
+        queued = set() if at_commit else {event[0] for event in _in_order(queue)}
+        kept = {one for one in queued if (trigger := _current_trigger(txn, one)) and txn.deferral.defers(trigger)}
+        if kept and kept == queued:
             return
         txn.deferred_events = None
-        if kept:
-            defer(txn, kept)
-        _fire(txn, due)
+        for event in _in_order(queue) if kept else ():
+            if event[0] in kept:
+                defer(txn, event)
+        _fire(txn, (event for event in _in_order(queue) if event[0] not in kept))
         txn.end_statement()
 
 
-def _fire(txn: "Transaction", events: list[DeferredEvent]) -> None:
+def _fire(txn: "Transaction", events: Iterable[DeferredEvent]) -> None:
     functions: dict[CompiledTrigger, TriggerFunction | None] = {}
     txn.trigger_depth += 1
     try:

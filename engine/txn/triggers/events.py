@@ -104,7 +104,7 @@ def _fire(events: Events, rows: Sequence[RowEvent], txn: "Transaction") -> None:
                 if trigger.call.trigger.is_deferrable and txn.deferral.defers(trigger.call.trigger):
                     if (settings := txn.given_values.settings) is not None and settings.is_restricted:
                         raise denied("cannot fire deferred trigger within security-restricted operation")
-                    deferred.defer(txn, [(trigger, old, new)])
+                    deferred.defer(txn, (trigger, old, new))
                 else:
                     (functions.get(trigger) or transition.function(txn, trigger))(txn, old, new)
             if preempted:

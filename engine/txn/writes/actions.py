@@ -4,7 +4,7 @@ An action is a change of the referencing table, and fires its triggers. As in Po
 Tables whose keys are not enforced get waivers instead (:mod:`exdbsql.engine.txn.waivers`).
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -13,6 +13,8 @@ from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.txn.constraints import partition_violation
 from exdbsql.engine.txn.foreign_keys import Reference
+from exdbsql.engine.txn.large import pending_rows
+from exdbsql.engine.txn.large.backlog import gathered
 from exdbsql.engine.txn.reference_casts import cascaded
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.triggers.events import Events, RowEvent, fire
@@ -160,23 +162,30 @@ def _change_children(
     txn.trigger_depth += 1  # PostgreSQL runs an action as a trigger.
     try:
         statement.before_statement(triggers)
-        rows = [None] * len(children) if removes else _new_rows(txn, reference, action, gone, columns, children)
         accepted = txn.row_rules(store).accepted
         if store.definition.partition_of is not None:
             accepted = partial(_accepted_in_partition, store, admits(txn.dictionary, store.name))
-        if triggers.before_row or triggers.before_statement or txn.row_rules(store).checks_use_session:
-            for (_, key, old), new in zip(children, rows, strict=True):
-                if preempted:
-                    give_way()
-                if (row := statement.before_row(triggers, store, key, old, new)) is not None:
-                    statement.write_row(triggers, store, key, old, None if removes else accepted(row, txn))
-        else:
-            writes = {key: row and accepted(row, txn) for (_, key, _), row in zip(children, rows, strict=True)}
-            statement.change(triggers, store, writes, {key: old for _, key, old in children})
+        for batch in _batches(statement, store, children):
+            rows = [None] * len(batch) if removes else _new_rows(txn, reference, action, gone, columns, batch)
+            if triggers.before_row or triggers.before_statement or txn.row_rules(store).checks_use_session:
+                for (_, key, old), new in zip(yielding(batch), rows, strict=True):
+                    if (row := statement.before_row(triggers, store, key, old, new)) is not None:
+                        statement.write_row(triggers, store, key, old, None if removes else accepted(row, txn))
+            else:
+                writes = {key: row and accepted(row, txn) for (_, key, _), row in zip(batch, rows, strict=True)}
+                statement.change(triggers, store, writes, {key: old for _, key, old in batch})
         statement.check_keys()
         statement.after_statement(triggers)
     finally:
         txn.trigger_depth -= 1
+
+
+def _batches(statement: "Statement", store: TableStore, children: Iterable[Child]) -> Iterator[list[Child]]:
+    is_short = type(children) is list and len(children) <= pending_rows.ONE_BATCH
+    for batch in (children,) if is_short else pending_rows.target_batches(statement.txn, store, children):
+        yield [*batch]
+        if statement.txn.has_spilled:
+            statement.spill()
 
 
 def _act_on_partitions(
@@ -207,22 +216,24 @@ def _change_leaves(
     routing = routing_of(txn.definitions, table, columns, is_observed=True)
     names = {(one.name, name) for one, name in all_copies(txn.dictionary, table, reference.key.name, "foreign key")}
     copies = {one.child: one for one in txn.links.incoming[reference.parent] if one.name in names}
-    children: list[Child] = [
+    found = (
         (value, (leaf.number, key), in_root(leaf, row))
         for leaf in routing.tree.leaves
         for value, key, row in locked_children(txn, copies[leaf.store], gone, REPLACED if removes else UPDATED)
-    ]
+    )
+    children = gathered(txn, found) if routing.tree.is_on_disk or txn.has_spilled else [*found]
     writer = PartitionWriter(statement, routing)
     txn.trigger_depth += 1
     try:
         statement.before_statement(triggers)
-        rows = [None] * len(children) if removes else _new_rows(txn, reference, action, gone, columns, children)
-        for (_, key, old), new in zip(yielding(children), rows, strict=True):
-            if new is None:
-                if writer.before_delete(key, old) is not None:
-                    writer.delete(triggers, key, old)
-            elif (row := writer.before_update(triggers, key, old, new)) is not None:
-                writer.update(triggers, key, old, writer.accepted(row))
+        for batch in _batches(statement, reference.child, children):
+            rows = [None] * len(batch) if removes else _new_rows(txn, reference, action, gone, columns, batch)
+            for (_, key, old), new in zip(yielding(batch), rows, strict=True):
+                if new is None:
+                    if writer.before_delete(key, old) is not None:
+                        writer.delete(triggers, key, old)
+                elif (row := writer.before_update(triggers, key, old, new)) is not None:
+                    writer.update(triggers, key, old, writer.accepted(row))
         statement.check_keys()
         statement.after_statement(triggers)
     finally:

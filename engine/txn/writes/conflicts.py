@@ -1,9 +1,10 @@
 """Finds and locks the existing row for ON CONFLICT. `arbiters` names the keys to consult, or is empty for all."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import starmap
-from typing import Final
+from typing import Any, Final
 
+from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
@@ -16,6 +17,7 @@ from exdbsql.engine.txn.writes.rows import newer_holders
 from exdbsql.schema.base.preemption import give_way, preempted
 
 _LARGEST_BATCH: Final = 1024
+_FEW_ROWS: Final = 4
 
 
 def find_conflict(
@@ -38,6 +40,34 @@ def find_conflict(
             if other is not None and (found := txn.get(store, other[1])) is not None:
                 return other[1], found
     return None, None
+
+
+def find_conflicts(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[Row]) -> list[Any]:
+    """The result of `find_conflict` for each row."""
+    if len(rows) < _FEW_ROWS or store.key_of is None or arbiter_indexes(store, arbiters) != [store.primary]:
+        return [find_conflict(txn, store, arbiters, row) for row in rows if not preempted or give_way()]
+    txn.arbiters |= {(store.name, arbiters)}
+    keys = [*map(store.key_of, rows)]
+    return [(old and key, old) for key, old in zip(keys, txn.get_each(store, keys), strict=True)]
+
+
+def arbiter_indexes(store: TableStore, arbiters: tuple[str, ...]) -> list[Index]:
+    """The indexes that `find_conflict` consults."""
+    indexes = store.primary, *store.unique_indexes, *store.exclusions
+    return [index for index in indexes if index is not None and (not arbiters or index.name in arbiters)]
+
+
+def independent_rows(indexes: Sequence[Index], rows: Iterable[Row]) -> Iterator[list[Row]]:
+    """Divide rows into lists in which none conflicts with another in one of the unique indexes."""
+    batch, taken = list[Row](), set[tuple[Index, Any]]()
+    for row in rows:
+        values = [(index, value) for index in indexes if not index.is_null(value := index.value_of(row))]
+        if len(batch) == _LARGEST_BATCH or not taken.isdisjoint(values):
+            yield batch
+            batch, taken = [], set()
+        batch.append(row)
+        taken.update(values)
+    yield batch
 
 
 def lock_proposed(
@@ -63,15 +93,14 @@ def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], ro
     """Return False if a lock is busy, or if the snapshot had to move so that the search must be repeated."""
     existing: list[Key] = []
     new: list[Row] = []
+    found = iter(find_conflicts(txn, store, arbiters, rows)) if len(rows) > 1 else None
     for row in rows:
-        if preempted:
-            give_way()
-        if (key := find_conflict(txn, store, arbiters, row)[0]) is None:
+        if (key := (next(found) if found else find_conflict(txn, store, arbiters, row))[0]) is None:
             new.append(row)
         else:
             existing.append(key)
     needs: list[Need] = [(rows_of(store), existing, mode)] if existing else []
-    keys, values = _new_keys(txn, store, new) if new else ([], [])
+    keys, values = _new_keys(txn, store, arbiters, new) if new else ([], [])
     if new:
         needs += [(rows_of(store), keys, NEW_KEY), *starmap(value_lock, values)]
     locker = txn.locker
@@ -93,9 +122,13 @@ def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], ro
     return False
 
 
-def _new_keys(txn: Transaction, store: TableStore, rows: list[Row]) -> tuple[list[Key], NewValues]:
+def _new_keys(
+    txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: list[Row]
+) -> tuple[list[Key], NewValues]:
     """The free primary keys of rows, and their values under the immediate constraints."""
-    keys = [] if store.key_of is None else [key for key in map(store.key_of, rows) if txn.get(store, key) is None]
+    keys = [] if store.key_of is None else [*map(store.key_of, rows)]
+    if arbiters and store.primary is not None and store.primary.name not in arbiters:
+        keys = [key for key in keys if txn.get(store, key) is None]
     values = new_values(store, [(None, None, row) for row in rows]) if store.checked_indexes else []
     return keys, [one for one in values if one[0].name not in txn.deferral.deferred_of(store)]
 
@@ -106,7 +139,7 @@ def _taken_since_snapshot(
     """The rows that have got one of the keys or values of the arbiters since the snapshot."""
     taken = []
     if store.primary is not None and (not arbiters or store.primary.name in arbiters):
-        taken += [key for key in keys if store.changed_since(key, txn.snapshot)]
+        taken += store.changed_keys(txn.snapshot, keys)
     for index, listed in values:
         if not arbiters or index.name in arbiters:
             taken += [key for value in listed for key in newer_holders(txn, index, value)]

@@ -13,8 +13,10 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.deferral import named_constraints
 from exdbsql.engine.txn.foreign_key_checks import left_behind, orphaned_values
 from exdbsql.engine.txn.foreign_keys import Reference, Value
+from exdbsql.engine.txn.large.backlog import Backlog, gathered
 from exdbsql.engine.txn.lock_needs import row_changes, rows_of
 from exdbsql.engine.txn.row_locks import catch_up, changed_rows, lock_rows
+from exdbsql.engine.txn.table_scan import reads_disk
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import is_enforced, waive, waivers_of
 from exdbsql.engine.txn.writes.rows import Changed
@@ -96,13 +98,12 @@ def _lock_newest_parent(txn: Transaction, reference: Reference, value: Value) ->
         locked = keys
 
 
-def locked_children(txn: Transaction, reference: Reference, gone: Gone, mode: int) -> list[Child]:
+def locked_children(txn: Transaction, reference: Reference, gone: Gone, mode: int) -> list[Child] | Backlog:
     """The rows that reference removed values. The lock on the referenced rows keeps others from adding more."""
     store = reference.child
-    if not txn.takes_locks:
-        return reference.children_seen(txn, gone)
-    txn.locker.settle()
-    if store.changed_at > txn.snapshot and not catch_up(txn):
+    if txn.takes_locks:
+        txn.locker.settle()
+    if txn.takes_locks and store.changed_at > txn.snapshot and not catch_up(txn):
         with txn._database.commit_lock:
             newest = reference.newest_children(gone)
         for value, key in newest:
@@ -111,8 +112,12 @@ def locked_children(txn: Transaction, reference: Reference, gone: Gone, mode: in
             if store.changed_since(key, txn.snapshot):
                 raise left_behind(reference, value, deleted=gone[value] is None)
     while True:
-        children = reference.children_seen(txn, gone)
-        if not (lock_rows(txn, store, [key for _, key, _ in children], mode, txn.snapshot) and catch_up(txn)):
+        found, has_changed = reference.children_seen(txn, gone), False
+        children = gathered(txn, found) if type(found) is not list and reads_disk(txn, store) else [*found]
+        if txn.takes_locks and children:
+            for _, some in ((None, children),) if isinstance(children, list) else children.drain():
+                has_changed |= bool(lock_rows(txn, store, [key for _, key, _ in some], mode, txn.snapshot))
+        if not (has_changed and catch_up(txn)):
             return children
 
 

@@ -25,7 +25,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.large import spilling
+from exdbsql.engine.txn.large.backlog import most_keys
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locker import NEW_KEY, Need, Space, is_written_by_others
 from exdbsql.engine.txn.row_locks import changed_rows
@@ -43,7 +43,6 @@ _COVER_UPDATED: Final = modes.NO_KEY_UPDATE | modes.FOR_UPDATE | modes.REPLACED
 _COVER_KEY_SHARE: Final = _COVER_UPDATED | modes.UPDATED | SHARED
 """The locks that conflict with all that KEY_SHARE conflicts with."""
 
-_KEY_BYTES: Final = 256
 _SMALL_SHARE: Final = 100
 """A space does not escalate while it has less than one in so many of the permitted locks."""
 _MOST_QUEUED: Final = 4096
@@ -78,7 +77,7 @@ class StatementLocks(LockOwner):
         self.failed_run: int | None = None
         self._queue: list[_Queued] = []
         self._key_count = self._queued_keys = 0
-        self._most_keys = max(spilling.MOST_KEYS, engine.placement.spill_bytes // _KEY_BYTES)
+        self._most_keys = most_keys(engine)
         self._has_left_locks = False
 
     @property

@@ -7,7 +7,7 @@ wrote a block reads it, and it keeps the block's checksum in memory.
 import pickle
 from array import array
 from bisect import bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from io import BytesIO
 from itertools import chain, islice
 from tempfile import TemporaryFile
@@ -82,6 +82,10 @@ class RowFile(Sequence[Any]):
         """Write any number of rows."""
         for chunk, _ in self._area.chunks(rows):
             self.append(chunk)
+
+    def mapped(self, function: Callable[[Any], Any]) -> "RowFile":
+        """A new file with the results of a function."""
+        return RowFile(self._area, map(function, self))
 
     def block(self, number: int) -> list[Any]:
         """The rows of a block, which the caller must not modify. This is a yield point."""
