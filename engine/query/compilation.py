@@ -30,6 +30,7 @@ from exdbsql.engine.query.ir.volatility import (
     called_routines,
     evaluated_parts,
     has_effects,
+    locks_rows,
     volatile_functions,
 )
 from exdbsql.engine.query.lazy import Lazy
@@ -302,7 +303,8 @@ def _stream(bound: BoundStatement, database: Catalog) -> Run | None:
 
 
 def _is_query_on_disk(bound: BoundStatement, database: Catalog) -> bool:
-    return not bound.changes and any(store.is_on_disk for store in scanned_stores(bound, database))
+    stores = () if bound.changes else scanned_stores(bound, database)
+    return any(store.is_on_disk for store in stores) and not locks_rows(bound.query)
 
 
 def _listed(spooling: Run, txn: Any, values: tuple[Any, ...]) -> list[Any]:

@@ -232,7 +232,7 @@ class Transaction(Reads):
             size = store.size_of_rows([*filter(None, rows.values())])
             if store.is_on_disk:
                 size = max(size, spilling.replaced_bytes(store, len(rows)))
-        elif len(overlay.writes) > overlay.measured + spilling.UNMEASURED_ROWS:
+        elif len(overlay.writes) > overlay.measured + spilling.UNMEASURED_ROWS or self.has_spilled:
             size = spilling.unmeasured_bytes(self._database, overlay, rows)
         else:
             return

@@ -17,6 +17,7 @@ from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.sorted_set import Bound, Resumption
 from exdbsql.engine.mvcc.storage import NEWEST, View
 from exdbsql.engine.mvcc.versions import Key
+from exdbsql.schema.base.preemption import yielding
 
 _Found = tuple[bytes, Key, Any]
 """A position in an index, a key and its row."""
@@ -55,11 +56,16 @@ def may_contain(store: DiskRows, index: Index, values: Collection[Any], snapshot
         return any(contents.rows.get_many(list(map(contents.encode, values)))) or bool(
             store.changed_keys(snapshot, values)
         )
-    space = contents.space_of(index)
-    return (
-        any(space.read_cached(*bounds_of(index, value), False, 1)[0] for value in values)
-        or store.table.changed_at > snapshot
-    )
+    space, bounds = contents.space_of(index), [bounds_of(index, value) for value in values]
+    if len(bounds) <= FIRST_BATCH:
+        return any(space.read_cached(*one, False, 1)[0] for one in bounds) or store.table.changed_at > snapshot
+    read, following = space.pinned().read, [b""]
+    for start, stop in yielding(sorted(bounds)):  # One read answers for all values before the entry that it finds.
+        if following[0] < start and not (following := read(start, None, False, 1)[0]):
+            break
+        if following[0] < stop:
+            return True
+    return store.table.changed_at > snapshot
 
 
 def seek(

@@ -19,6 +19,7 @@ from exdbsql.engine.query.ir.statements import (
     OnConflict,
     Update,
     as_tuple,
+    events_of,
 )
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, uses_large_objects
 from exdbsql.engine.txn.lock_needs import key_columns
@@ -153,11 +154,12 @@ def may_reorder(change: Change, catalog: Catalog) -> bool:
         sets = (
             assigned_columns(change.row, one.row, change.target_rel) for one in change.whens if one.action == "update"
         )
-        return table.partition_key is None and not any(_changes_identity(table, one, catalog) for one in sets)
+        keeps_order = table.partition_key is None or not {"INSERT", "DELETE"} <= {*events_of(change)}
+        return keeps_order and not any(_changes_identity(table, one, catalog) for one in sets)
     if not isinstance(change, Insert) or (conflict := change.conflict) is None:
         return False
     indexes = arbiter_indexes(catalog.table(table.name), tuple(key.name for key in conflict.arbiters))
-    if not all(index.unique for index in indexes) or table.partition_key is not None:
+    if not all(index.unique for index in indexes) or (table.partition_key and not conflict.arbiters):
         return False
     if (values := conflict.new_row) is None:
         return True

@@ -10,7 +10,7 @@ from exdbsql.engine.partitions.tree import PartitionTree, tree_of
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.codegen.spilling import may_read_many
 from exdbsql.engine.query.ir.expressions import Column
-from exdbsql.engine.query.ir.plan import CteScan, Derived, HashAccess, Scan, SetOperation, walk
+from exdbsql.engine.query.ir.plan import CteScan, Derived, HashAccess, Scan, SetOperation, Values, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Insert
 from exdbsql.engine.query.ir.volatility import evaluated_parts, locks_rows
 from exdbsql.engine.query.parser.nesting import deeply
@@ -23,6 +23,8 @@ def scanned_stores(bound: BoundStatement, catalog: Catalog) -> list[TableStore |
     """The tables of which a statement may read many rows."""
     parts = walk(evaluated_parts(bound) if bound.changes or bound.tables else bound.query)
     names = {part.table: None for part in parts if type(part) is Scan and may_read_many(part)}
+    inserts = (part for _, part in bound.tables if isinstance(part, Insert) and not part.row.is_view)
+    names |= {one.row.table.name: None for one in inserts if one.returning and not isinstance(one.source, Values)}
     return [
         tree_of(catalog, one) if catalog.dictionary.tables[one].partition_key else catalog.table(one) for one in names
     ]
@@ -65,10 +67,13 @@ class _SpillingForm:
 
 
 def switch_lines(
-    module: Module, tables: Sequence[TableStore | PartitionTree], compile_form: Callable[[], Any]
+    module: Module, tables: Sequence[TableStore | PartitionTree], compile_form: Callable[[], Any], has_events: bool
 ) -> list[str]:
-    """The first lines of a usual form, which call the spilling form if `reads_disk` holds for some stores."""
-    stores, tests, form = list[TableStore](), [], module.name("spilling")
+    """The first lines of a usual form, which call the spilling form if `reads_disk` holds for some stores.
+
+    With `has_events`, the statement reads a transition table, which may spill once any write buffer has.
+    """
+    stores, tests, form = list[TableStore](), ["txn.has_spilled"] * has_events, module.name("spilling")
     for table in tables:
         name = module.bind(f"table_{table.name}", table)
         if isinstance(table, PartitionTree):

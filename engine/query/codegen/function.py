@@ -15,7 +15,9 @@ from exdbsql.engine.query.codegen.disk_reads import expect_disk, scanned_stores,
 from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.codegen.spilling import is_transition_table
 from exdbsql.engine.query.ir.immutable import immutable
+from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, has_effects, locks_rows
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
@@ -60,7 +62,7 @@ def compile_statement(
         if spools and module.spills:
             result = rows.spilling.buffered(rows.iterators.iterator(bound.query, module.root))
         else:
-            result = rows.rows(bound.query, module.root)
+            result = rows.locks.all_rows(bound.query, module.root) or rows.rows(bound.query, module.root)
     compiled = _compiled(module, switch, result)
     if module.reader != "txn" or bound.has_triggers or needs_start:
         return CompiledFunction(compiled.length, compiled.listing, with_statement_start(compiled.call))
@@ -105,7 +107,8 @@ def _module(
     if spills or any(store.is_on_disk for store in stores):
         expect_disk(module, bound)
         return module, []
-    return module, switch_lines(module, stores, compile_spilling) if stores else []
+    has_events = bool(database.dictionary.triggers) and any(map(is_transition_table, walk(evaluated_parts(bound))))
+    return module, switch_lines(module, stores, compile_spilling, has_events) if stores or has_events else []
 
 
 def _compiled(module: Module, switch: list[str], result: str) -> CompiledFunction:

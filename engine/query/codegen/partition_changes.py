@@ -33,7 +33,7 @@ class PartitionChangeCompiler(ChangeCompiler):
         has_actions = isinstance(change, Update) and not keeps_leaf and keys_to_rows(catalog.dictionary, table.name)
         routing = routing_of(catalog, table, firing.columns if firing else (), is_observed=statement.is_observed)
         self.routing = routing._replace(
-            is_buffered=not (self.writes_singly or firing or has_actions),
+            is_buffered=self.is_buffered or not (self.writes_singly or firing or has_actions),
             keeps_leaf=keeps_leaf,
             may_move=not isinstance(change, Insert),
         )
@@ -50,7 +50,7 @@ class PartitionChangeCompiler(ChangeCompiler):
         )
 
     def _flushing(self) -> list[str]:
-        return [f"{self.writer}.flush()"] * self.routing.is_buffered
+        return [f"keys = {self.writer}.flush()"] * self.routing.is_buffered
 
     def _searching(self, function: str, conflict: OnConflict, arguments: str) -> str:
         dictionary, table = self.module.database.dictionary, self.change.row.table

@@ -16,6 +16,7 @@ from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.nearest import nearest_clauses
 from exdbsql.engine.query.codegen.top_rows import discarding
 from exdbsql.engine.query.ir import plan as p
+from exdbsql.engine.query.ir.expressions import Call, Param
 from exdbsql.engine.query.ir.volatility import has_effects
 from exdbsql.engine.query.runtime.spilling.hashing import distinct, set_operation
 from exdbsql.engine.query.runtime.spilling.row_file import buffered
@@ -33,7 +34,13 @@ def may_read_many(node: object) -> bool:
     """Whether a node is a scan that can give many rows in one run of its statement."""
     if isinstance(node, p.Scan):
         return not isinstance(node.access, p.PointAccess) or bool(p.used_rels(node.access))
-    return isinstance(node, p.CteScan)
+    return isinstance(node, p.CteScan) or is_transition_table(node)
+
+
+def is_transition_table(node: object) -> bool:
+    """Whether a node reads the rows that a trigger has received."""
+    call = node.calls[0] if isinstance(node, p.FunctionScan) else None
+    return isinstance(call, Call) and call.template == "{0}" and isinstance(call.args[0], Param)
 
 
 class SpillingCompiler:

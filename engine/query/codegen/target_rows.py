@@ -40,7 +40,9 @@ class TargetRows:
         self._may_spill = not (is_listed or on_demand or change.row.is_view)
         if not isinstance(change, Merge):
             streams.scans.expect_change(change.source)
-        clauses = streams.stream(change.source, frame, once=on_demand)
+        if self._may_spill:
+            self._module.pipelined.stream(change.source)
+        clauses = streams.stream(change.source, frame, once=on_demand or self._may_spill)
         self._item = self._rows = streams.pattern(change.source, frame)
         choosing: list[str] = []
         if isinstance(change, Merge):

@@ -64,8 +64,8 @@ def replaced_bytes(store: TableStore, count: int) -> int:
 
 def unmeasured_bytes(database: "EngineState", overlay: Overlay, latest: Writes) -> int:
     """Estimate what a buffer has gained since the last call, from its latest writes. Return 0 if it cannot spill."""
-    store, count = overlay.store, len(overlay.writes) - overlay.measured
-    overlay.measured += count
+    store, count = overlay.store, max(len(overlay.writes) - overlay.measured, len(latest))
+    overlay.measured = len(overlay.writes)
     if not database.placement.allows_disk(store.definition):
         return 0
     size = sampled_size([*filter(None, latest.values())], measure_of(store)) * count // len(latest)

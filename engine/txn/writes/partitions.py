@@ -12,7 +12,6 @@ from itertools import groupby
 from typing import TYPE_CHECKING, NamedTuple, NoReturn, TypeVar
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree, tree_of
@@ -123,7 +122,8 @@ class PartitionWriter:
         if self.before_delete(key, old) is None:
             return None
         self.delete(triggers, key, old)
-        _note_departure(self._txn, source.store, key[1])
+        if (origin := self._txn.replace_origins(source.store, {key[1]: None})[0]) is not None:
+            self._txn.note_departure(source.store, origin)
         self._moved_from = source
         return self.before_insert(new)
 
@@ -222,14 +222,16 @@ class PartitionWriter:
         else:
             statement.change(self._triggers(event), leaf.store, {key: new}, {key: _in_leaf(leaf, old)})
 
-    def flush(self) -> None:
-        """Write the buffered rows, leaf by leaf. A moved row may take a key that another one frees."""
+    def flush(self) -> Iterator[LeafKey]:
+        """Write the buffered rows, and return the keys of the new ones. A moved row may take a key that another one frees."""
         statement, leaves = self._statement, self._routing.tree.leaves
         for (number, event), (writes, olds) in self._changed.items():
             statement.change(NO_TRIGGERS[event], leaves[number].store, writes, olds)
-        for number, rows in self._inserted.items():
-            statement.insert(NO_TRIGGERS["INSERT"], leaves[number].store, rows)
+        new = {
+            at: statement.insert(NO_TRIGGERS["INSERT"], leaves[at].store, rows) for at, rows in self._inserted.items()
+        }
         self._inserted, self._changed = {}, {}
+        return ((number, key) for number, keys in new.items() for key in keys)
 
     # ON CONFLICT; see :mod:`.conflicts`
 
@@ -245,6 +247,10 @@ class PartitionWriter:
         self.leaf = leaf = self._route(row)
         key, old = find_conflict(self._txn, leaf.store, arbiters[leaf.number], _in_leaf(leaf, row))
         return (leaf.number, key), old and in_root(leaf, old)
+
+    def find_conflicts(self, arbiters: Arbiters, rows: Sequence[Row]) -> Iterator[tuple[LeafKey, Row | None]]:
+        """Call `find_conflict` for each row in its turn."""
+        return (self.find_conflict(arbiters, row) for row in rows)
 
     def key_after(self, key: LeafKey, row: Row) -> LeafKey:
         """The key of a row that was updated within its leaf."""
@@ -272,17 +278,6 @@ def lock_in_leaves(
             for old, (key, row) in follow_moves(txn, leaf.store, found, changed, mode, snapshot).items():
                 newest[number, old] = (number, key), row and in_root(leaf, row)
     return rechecked(items, keys, newest, recheck) if newest else items
-
-
-def _note_departure(txn: Transaction, store: TableStore, key: Key) -> None:
-    """Record that a deleted row goes to another partition."""
-    (origin,) = txn.replace_origins(store, {key: None})
-    if origin is not None:
-        if (keys := txn.departures.get(store.definition.id)) is None:
-            txn.departures = {**txn.departures, store.definition.id: (keys := [])}
-        keys.append(origin)
-        if txn.journal is not None:
-            txn.journal.append((keys.pop,))
 
 
 def in_root(leaf: Leaf, row: Row) -> Row:

@@ -30,6 +30,11 @@ CREATE TABLE t (LIKE old) PARTITION BY LIST (n);
 CREATE TABLE t0 PARTITION OF t FOR VALUES IN (0, 2, 4);
 CREATE TABLE t1 PARTITION OF t DEFAULT;
 INSERT INTO t TABLE old"""
+HASHED = """ALTER TABLE t RENAME TO old;
+CREATE TABLE t (LIKE old, PRIMARY KEY (id)) PARTITION BY HASH (id);
+CREATE TABLE t0 PARTITION OF t FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+CREATE TABLE t1 PARTITION OF t FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+INSERT INTO t TABLE old"""
 SERIES = "generate_series({N} / 2, {N} * 3 / 2) g"
 UPSERT = f"INSERT INTO t SELECT g, g, 1 FROM {SERIES} ON CONFLICT (id) DO UPDATE SET n = t.n + excluded.n"
 MERGE = f"""MERGE INTO t USING {SERIES} ON id = g WHEN MATCHED AND n = 1 THEN DELETE
@@ -67,6 +72,12 @@ CHANGES = {
     "for update": ("", "SELECT * FROM t FOR UPDATE"),
 }
 BORDER_CASES = {
+    "upsert of partitions": (HASHED, UPSERT),
+    "upsert of partitions twice": (HASHED, UPSERT.replace("g, g,", "-g % {N}, g,")),
+    "merge of partitions": (HASHED, MERGE.replace("DELETE", "DO NOTHING")),
+    "locked subquery": ("", "DELETE FROM t WHERE id IN (SELECT id FROM t WHERE n > 0 FOR UPDATE)"),
+    "locked input": ("", "SELECT * FROM (SELECT * FROM t FOR UPDATE) s ORDER BY u DESC"),
+    "inserted table": ("", f"WITH i AS (INSERT INTO log SELECT g FROM {SERIES} RETURNING *) TABLE i ORDER BY a"),
     "shifted keys": (children("ON UPDATE CASCADE"), "UPDATE t SET id = id + 1"),
     "shifted values": (children("(u) ON UPDATE CASCADE"), "UPDATE t SET u = u + 1"),
     "late violation": ("", "UPDATE t SET n = {N} - 1 - id"),
@@ -128,6 +139,7 @@ def test_batches_do_not_change_the_result(connect, monkeypatch, place, name):
 def test_memory_does_not_grow_with_the_rows(connect, monkeypatch, name):
     monkeypatch.setattr("exdbsql.engine.durability.checkpoints.Checkpoints.is_due", False)
     monkeypatch.setattr("exdbsql.engine.query.runtime.spilling.row_file._PAGE_BYTES", 10_000)
+    monkeypatch.setattr("exdbsql.engine.query.codegen.memo.MOST", 100)
     (setup, change), peaks = CHANGES[name], []
     for count in (10, 4000, 10_000):
         run(con := connect(str(count), spill=100_000), f"{TABLES};\n{setup};\nBEGIN", count)
@@ -172,6 +184,15 @@ def test_two_escalations_do_not_deadlock(connect, change):
         run(other, f"{change} 51 AND 100;\nCOMMIT")
         assert first.result() == 0
     assert outcome(con, "SELECT count(*) FROM t WHERE id > 100 OR n = 9") == [(100,)]
+
+
+def test_a_waiter_runs_again_instead_of_missing_a_row_whose_new_key_is_not_recorded(connect):
+    con, other = connect(), connect()
+    run(con, f"{TABLES};\nBEGIN;\nUPDATE t SET id = -id", 1000)
+    with ThreadPoolExecutor() as pool:
+        update = blocked(pool, other, "UPDATE t SET n = 9 WHERE u = 1000", con)
+        con.execute("COMMIT")
+        assert update.result() == 1
 
 
 def test_a_savepoint_releases_the_lock_on_all_rows(connect):
