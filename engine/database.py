@@ -46,10 +46,6 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, TableKind
 
 
-class _ClosedTableError(Exception):
-    """A commit must release the commit lock, wait for the installation of an exchange, and start over."""
-
-
 class _AlteredTableError(Exception):
     """A commit must release the commit lock, convert its writes after another node's DDL, and start over."""
 
@@ -149,10 +145,6 @@ class Database(EngineState):
                 elif changes := commits.changes_of(transaction):
                     self._validate(transaction, changes)
                     self.publish(changes, position, None, (), False, transaction)
-        except _ClosedTableError:
-            self.exchange.wait_for_installation()
-            self.commit_locally(transaction, has_keys)
-            return
         except _AlteredTableError:
             follow_remote_ddl(transaction)
             self.commit_locally(transaction)
@@ -164,8 +156,6 @@ class Database(EngineState):
             self.prune()
 
     def _validate(self, transaction: Transaction, changes: Changes) -> None:
-        if self.installing and self.is_closed_to(changes):
-            raise _ClosedTableError
         if transaction.snapshot < self.altered_at and must_follow(transaction):
             raise _AlteredTableError
         if self.in_cluster and any(store.kind is TableKind.REPLICATED for store, _ in changes):
@@ -224,9 +214,6 @@ class Database(EngineState):
             else:
                 with self.commit_lock:
                     self._prepare(transaction, prepared, changes)
-        except _ClosedTableError:
-            self.exchange.wait_for_installation()
-            return self.prepare_commit(transaction, announce)
         except _AlteredTableError:
             follow_remote_ddl(transaction)
             return self.prepare_commit(transaction, announce)
@@ -235,8 +222,6 @@ class Database(EngineState):
         return prepared
 
     def _prepare(self, transaction: Transaction, prepared: PreparedCommit, changes: Changes) -> None:
-        if self.installing and self.is_closed_to(changes):
-            raise _ClosedTableError
         if prepared.write_set.tables and transaction.snapshot < self.state_replaced_at:
             raise constraints.replaced_state_conflict()
         if transaction.snapshot < self.altered_at and must_follow(transaction):

@@ -52,7 +52,7 @@ class Tables(Protocol):
     unpruned: dict[TableStore, None]
     converting: dict[TableStore, None]
     installing: frozenset[TableStore]
-    hurry_installation: Callable[[], None]
+    advance_installation: Callable[[], object]
 
     def stores(self) -> list[TableStore]:
         """The permanent tables."""
@@ -221,8 +221,8 @@ class Placement:
     def move_now(self, store: TableStore) -> None:
         """Have a table on disk. The caller holds the commit lock."""
         if not store.is_on_disk:
-            if store in self._database.installing:
-                self._database.hurry_installation()
+            while store in self._database.installing:
+                self._database.advance_installation()
             with self._stepping:
                 move = self.moves.pop(store, None)
             self._finish(MoveToDisk(store, self._database.disk) if move is None or move.is_lost else move)
@@ -241,6 +241,10 @@ class Placement:
     def move_steps(self, store: TableStore, to_disk: bool = True) -> Generator[int, None, None]:
         """Try to move a table in short steps, between which no lock is held. DDL on the table ends the attempt."""
         database = self._database
+        while store in database.installing:
+            with database.commit_lock:
+                database.advance_installation()
+            yield STEP_ROWS
         with database.commit_lock:
             if store.is_on_disk is to_disk:
                 return

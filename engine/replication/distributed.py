@@ -33,7 +33,6 @@ from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExcha
 from exdbsql.engine.replication.row_merge import RowMerge, altered_table
 from exdbsql.engine.txn.commits import release
 from exdbsql.schema.base.knowledge import Knowledge
-from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.base.shipment import Condition, Inventory, Phase, Progress, RowFilter, TableShipment
 from exdbsql.schema.base.steps import BLOCKED, BYTES_PER_ROW, Steps, run_steps
 from exdbsql.schema.errors import IntegrityError, OperationalError, ProgrammingError
@@ -166,6 +165,8 @@ class Exchange:
             taken = yield from self._locked(self._validate(pending, shipped, keep), partial(_check_tables, pending))
             for store in overflowing_tables(self._database, pending):
                 yield from self._database.placement.move_steps(store)
+            for one in pending.live():
+                yield from one.stage()
         except Exception as error:
             if isinstance(error, IntegrityError):
                 error.hint = error.hint or _WHAT_HELPS.get(error.sqlstate)
@@ -296,17 +297,6 @@ class Exchange:
         """Run the rest of an installation now. The caller holds the commit lock."""
         if self._installation is not None:
             self._installation.complete()
-
-    def wait_for_installation(self) -> None:
-        """Wait for the end of an installation. The caller holds no lock, and takes the steps if nobody else does."""
-        installation = self._installation
-        while installation is not None and not installation.is_done:
-            before = installation.steps_done
-            self.pause()
-            give_way()
-            if installation.steps_done == before:
-                with self._database.commit_lock:
-                    installation.step()
 
     def _abort(self, operation: str, pending: PreparedExchange) -> Steps[None]:
         with self._database.commit_lock:

@@ -5,9 +5,7 @@ readers get the preimages, as they do during any commit (:mod:`exdbsql.engine.mv
 the pieces and take the versions in the gap. They cannot touch the same keys, unique values or referenced rows, which
 are reserved. The last step advances the database to the version of the pieces.
 
-A table on disk takes its commits in version order, so it takes none in the gap. It is *closed*: new commits to it wait
-for the end. Commits that are already prepared cannot wait, so the installation lets them go first. One whose outcome
-comes too late for that completes the installation in one step.
+A table on disk gets only its dots in pieces. Its rows are a staged batch, which the last step applies.
 
 Code that reads the newest rows or the dots of a whole table must wait for the installation or complete it first.
 """
@@ -18,18 +16,16 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.log.redo import take_in
-from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
+from exdbsql.engine.mvcc.disk.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.garbage import Garbage
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.replication.pieces import cost_of, pieces
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
-from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.disk_faults import halting
 from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.shipment import Phase, Progress
-from exdbsql.schema.base.steps import BLOCKED, Steps
+from exdbsql.schema.base.steps import Steps
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
@@ -41,9 +37,6 @@ _ROWS_PER_SCALE: Final = 400_000
 """Each piece copies the block lists of the indexes. Pieces grow with the table, so that the cost per row stays level."""
 _MAX_SCALE: Final = 30
 
-PREPARED_COMMIT_STEPS: Final = 2000
-"""The most steps that wait for prepared commits. In a node they take about five seconds."""
-
 
 class Installation:
     """One committed exchange on its way into the tables. The constructor and each step need the commit lock.
@@ -53,7 +46,6 @@ class Installation:
 
     Attributes:
         is_done: whether the rows are visible.
-        steps_done: the number of steps so far.
         garbage: what is to be freed afterwards.
     """
 
@@ -64,14 +56,13 @@ class Installation:
         self._version = database.head[0] + VERSION_GAP
         self._reader = database.begin(read_only=True)  # while it is open, other commits keep the preimages
         self._tables = pending.live()
-        self._on_disk = [one.store for one in self._tables if one.store.is_on_disk and one.writes]
+        self._on_disk = [one for one in self._tables if one.store.is_on_disk and one.writes]
         self.garbage = {one.store: Garbage(one.store) for one in self._tables if not one.store.is_on_disk}
-        self.steps_done = 0
         self._steps = self._run()
-        self._is_filling = self.is_done = False
+        self.is_done = False
         self._failure: BaseException | None = None
         database.installing = frozenset(one.store for one in self._tables if one.writes)
-        database.hurry_installation = self._hurry
+        database.advance_installation = self.step
         pending.progress = Progress(Phase.APPLYING, 0, pending.rows)
         self._allocate_dots()
 
@@ -79,7 +70,6 @@ class Installation:
         """Take a step and return its cost, or None at the end. After a failure, which only recovery repairs, raise it."""
         if self._failure is not None:
             raise self._failure
-        self.steps_done += 1
         try:
             with halting(self._database, DiskError):
                 return next(self._steps, None)
@@ -92,10 +82,6 @@ class Installation:
         while self.step() is not None:
             pass
 
-    def _hurry(self) -> None:
-        if self._is_filling:
-            self.complete()
-
     def _allocate_dots(self) -> None:
         """Make the timestamps of local commits follow the dots of the resolved conflicts."""
         for one in self._tables:
@@ -104,38 +90,29 @@ class Installation:
                 one.store.distributed.knowledge |= Knowledge({origin: counter + one.settled - 1})
 
     def _run(self) -> Steps[None]:
-        for _ in range(PREPARED_COMMIT_STEPS):
-            if not any(isinstance(one, PreparedCommit) for store in self._on_disk for one in store.reserved.holders()):
-                break
-            yield BLOCKED
-        self._is_filling = True
+        """The dots follow all rows. In a single pass, the dicts of both would grow in the same step."""
         for one in self._tables:
+            if not one.store.is_on_disk:
+                yield from self._install_in_memory(one)
+            elif one.rows:
+                yield from one.spill(self._database.disk)
             origin, first = self._first_dots[one.store.definition.id][:2]
             new_dots = zip(itertools.repeat(origin), itertools.count(first))
-            if not one.store.is_on_disk:
-                yield from self._install_in_memory(one, new_dots)
-            elif one.writes:
-                yield from self._install_on_disk(one, disk_store(one.store), new_dots)
+            for dots in one.dot_batches():
+                _assign_dots(one, list(dots), list(dots.values()), new_dots)
+                yield self._pending.advance(len(dots)) if one.store.is_on_disk else len(dots)
+        # A commit between the steps may fill an empty table, which then needs another kind of batch.
+        while cost := next(steps := itertools.chain(*map(Incoming.stage, self._on_disk)), 0):
+            yield cost
+            yield from steps
         self._publish()
 
-    def _install_in_memory(self, one: Incoming, new_dots: Iterator[Dot]) -> Steps[None]:
-        """The dots follow all rows. In a single pass, the dicts of both would grow in the same step."""
+    def _install_in_memory(self, one: Incoming) -> Steps[None]:
         scale = min(_MAX_SCALE, (one.store.count() + len(one.writes)) // _ROWS_PER_SCALE)
         scale = 1 + scale // (1 + 3 * len(one.store.indexes))  # an index entry costs about three rows
         for keys, rows in one.batches(scale):
             self._apply(one, dict(zip(keys, rows, strict=True)))
             yield self._pending.advance(len(rows))
-        for keys in pieces(one.writes):
-            _assign_dots(one, keys, one.dots_of(keys), new_dots)
-            yield len(keys)
-
-    def _install_on_disk(self, one: Incoming, store: DiskStore, new_dots: Iterator[Dot]) -> Steps[None]:
-        store.begin_bulk(self._version, one.writes)
-        for piece in one.pieces():
-            store.fill(piece.writes())
-            _assign_dots(one, piece.keys, piece.dots, new_dots)
-            self._pending.advance(len(piece.keys))
-            yield cost_of(piece.rows)
 
     def _apply(self, one: Incoming, writes: dict[Key, Row | None]) -> None:
         with self.garbage[one.store].collecting():
@@ -144,6 +121,9 @@ class Installation:
     def _publish(self) -> None:
         database = self._database
         database.recent.note(self._version, self._pending.changes())
+        for one in self._on_disk:
+            assert one.spilled is not None
+            apply_spilled(one.store, self._version, one.spilled.writes)
         for one in self._tables:
             take_in(one.store.distributed, one.final_knowledge(), one.floor, (), one.conflicts)
             if one.store in self.garbage:
@@ -153,7 +133,7 @@ class Installation:
             if database.is_debug:
                 one.store.check()
         database.head = (self._version, database.head[1])
-        database.installing, database.hurry_installation = frozenset(), lambda: None
+        database.installing, database.advance_installation = frozenset(), lambda: None
         self.is_done = True
         self._reader.end()
 

@@ -76,8 +76,9 @@ class MergeTarget:
         """The keys of the stored rows and tombstones, and of those from the earlier sources."""
         incoming = self._incoming
         own = chain.from_iterable(block.values() for _, block in self._dots.blocks_unknown_to({}))
-        earlier = (incoming.spilled or list(incoming.dots)) if self.earlier else ()
-        return chain(own, earlier)
+        if not self.earlier:
+            return own
+        return chain(own, chain.from_iterable(incoming.dot_batches()) if incoming.spilled else list(incoming.dots))
 
     def add_run(self, changes: ChangeColumns) -> None:
         """Take a whole piece of one origin. Its dots may wait for `add_dots`."""

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.disk.staged_batch import stage
 from exdbsql.engine.mvcc.dot_aliases import DotAliases
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.reservations import Reservations
@@ -76,7 +77,7 @@ class Incoming:
     @property
     def writes(self) -> Mapping[Key, Row | None]:
         """The rows by key, wherever they are."""
-        return self.rows if self.spilled is None else self.spilled
+        return self.rows if self.spilled is None else self.spilled.writes
 
     def dots_of(self, keys: Sequence[Key]) -> list[Dot | None]:
         """Return the incoming dot of each key, or None."""
@@ -115,12 +116,24 @@ class Incoming:
     def batches(self, scale: int = 1) -> Iterator[tuple[Sequence[Key], Sequence[Row | None]]]:
         """Yield the keys and rows. In memory, a batch has the rows of `scale` pieces of narrow rows."""
         if self.spilled is not None:
-            return (piece[:2] for piece in self.pieces())
+            return ((list(batch), list(batch.values())) for batch in self.spilled.writes.batches())
         return zip(pieces(self.rows, scale), pieces(self.rows.values(), scale), strict=True)
+
+    def dot_batches(self) -> Iterator[dict[Key, Dot | None]]:
+        """Yield the dots by key, in the order of `pieces`."""
+        if self.spilled is not None:
+            return self.spilled.dots(piece_rows())
+        return (dict(zip(keys, self.dots_of(keys), strict=True)) for keys in pieces(self.rows))
+
+    def stage(self) -> Steps[None]:
+        """Prepare spilled rows for the table as it is now. There is no step if that has been done."""
+        if self.spilled is not None and self.store.is_on_disk:
+            for rows in stage(self.store, self.spilled.writes, self.store.secondary_indexes(), {}):
+                yield max(rows, piece_rows())
 
     def spill(self, disk: Disk) -> Steps[None]:
         """Move the changes to disk."""
-        spilled = SpilledChanges(disk)
+        spilled = SpilledChanges(disk, self.store)
         for piece in self.pieces():
             spilled.add(piece)
             yield piece_rows()
@@ -267,7 +280,8 @@ class PreparedExchange:
         if store not in self.reserved_in:
             self.reserved_in.append(store)
         if self.disk is not None:
-            store.reserved.spill(self, self.incoming[store].spilled if store in self.incoming else None, self.disk)
+            spilled = self.incoming[store].spilled if store in self.incoming else None
+            store.reserved.spill(self, None if spilled is None else spilled.writes, self.disk)
         return store.reserved
 
     def live(self) -> list[Incoming]:
@@ -285,8 +299,8 @@ class PreparedExchange:
         if change is not None or loses_key(old, anew):
             incoming.rows, incoming.dots = {}, {}
             if former.spilled is not None:
-                incoming.spilled = SpilledChanges(former.spilled.disk)
-                old.reserved.follow(self, incoming.spilled)
+                incoming.spilled = SpilledChanges(former.spilled.writes.disk, anew)
+                old.reserved.follow(self, incoming.writes)
             for piece in former.pieces():
                 moved = moved_writes(old, anew, piece.writes(), change)
                 incoming.add(Piece(list(moved), list(moved.values()), piece.dots))

@@ -1,20 +1,23 @@
 """The incoming rows and dots of one table, on disk.
 
-They keep the order in which their keys first came, as a dict does. Recovery therefore numbers the resolved conflicts
-alike, whether or not it spills.
+The rows are spilled writes, like those of a large commit. The dots keep the order in which their keys first came, as a
+dict does. Recovery therefore numbers the resolved conflicts alike, whether or not it spills.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import count
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from exdbsql.engine.disk.disk import Disk
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.dot_set import Dot
-from exdbsql.schema.types.codec import pack, unpack
+from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.key_encoding import encode_key
 
 _POSITION_BYTES: Final = 6
+_PIECE_BYTES: Final = 2 << 20
 
 
 class Piece(NamedTuple):
@@ -29,35 +32,19 @@ class Piece(NamedTuple):
         return dict(zip(self.keys, self.rows, strict=True))
 
 
-class SpilledChanges(Mapping[Key, Row | None]):
-    """As a mapping, the rows by key."""
+class SpilledChanges:
+    """`writes` has the rows."""
 
-    def __init__(self, disk: Disk) -> None:
-        self.disk = disk
-        self._changes = disk.new_space()  # key, row and dot by position
+    def __init__(self, disk: Disk, store: TableStore) -> None:
+        self.writes = SpilledWrites(disk, store)
+        self._dots = disk.new_space()  # key and dot by position
         self._positions = disk.new_space()  # by key
         self._unused = count()
-        self._count = 0
-
-    def __len__(self) -> int:
-        return self._count
-
-    def __contains__(self, key: object) -> bool:
-        return self._positions.get(encode_key(key)) is not None
-
-    def __iter__(self) -> Iterator[Key]:
-        return (_change(data)[0] for _, batch in self._changes.batches() for data in batch)
-
-    def __getitem__(self, key: Key) -> Row | None:
-        if (position := self._positions.get(encode_key(key))) is None:
-            raise KeyError(key)
-        row: Row | None = _change(self._changes.get(position))[1]
-        return row
 
     def dots_of(self, keys: Sequence[Key]) -> list[Dot | None]:
         """Return the dot of each key, or None."""
         positions = self._positions.get_many(list(map(encode_key, keys)))
-        return [position and _change(self._changes.get(position))[2] for position in positions]
+        return [at and unpack_tuples(self._dots.get_many([at])[0])[1] for at in positions]
 
     def add(self, piece: Piece) -> None:
         """Add changes, or replace those of the same keys."""
@@ -65,21 +52,23 @@ class SpilledChanges(Mapping[Key, Row | None]):
         found = dict(zip(keys, self._positions.get_many(keys), strict=True))
         new = {key: next(self._unused).to_bytes(_POSITION_BYTES) for key, position in found.items() if position is None}
         found.update(new)
-        self._changes.write(zip(map(found.__getitem__, keys), map(pack, zip(*piece, strict=True)), strict=True))
+        dots = map(pack, zip(piece.keys, piece.dots, strict=True))
+        self._dots.write(zip(map(found.__getitem__, keys), dots, strict=True))
         self._positions.write(new.items())
-        self._count += len(new)
+        self.writes.update(piece.writes())
 
     def discard(self, key: Key) -> None:
         """Remove the change of a key, if there is one."""
         if (position := self._positions.get(encode_key(key))) is not None:
             self._positions.write([(encode_key(key), None)])
-            self._changes.write([(position, None)])
-            self._count -= 1
+            self._dots.write([(position, None)])
+            self.writes.discard([key])
 
-    def pieces(self, rows: int) -> Iterator[Piece]:
-        """Yield the changes in pieces of at most `rows`, and of bounded size."""
-        return (Piece(*zip(*map(_change, batch), strict=True)) for _, batch in self._changes.batches(count=rows))
+    def dots(self, most: int) -> Iterator[dict[Key, Dot | None]]:
+        """Yield the dots by key, in batches."""
+        return (dict(map(unpack_tuples, batch)) for _, batch in self._dots.batches(count=most))
 
-
-def _change(data: Any) -> Any:
-    return unpack(data, None, False)
+    def pieces(self, most: int) -> Iterator[Piece]:
+        """Yield the changes in pieces of bounded rows and bytes."""
+        for dots in self.dots(min(most, 1 + _PIECE_BYTES // (self.writes.widest + 1))):
+            yield Piece(list(dots), list(map(self.writes.held(dots).__getitem__, dots)), list(dots.values()))

@@ -95,7 +95,7 @@ class EngineState:
         supervisor: starts the background threads.
         placement: moves tables between memory and disk.
         installing: the tables into which a large exchange is being installed.
-        hurry_installation: completes that installation, unless it has not changed a row yet.
+        advance_installation: takes a step of that installation.
         state_replaced_at: the version of the last snapshot installation, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
         altered_at, own_ddl_at: in a cluster, the versions of the last DDL on a node-local table, and of this node's.
@@ -164,7 +164,7 @@ class EngineState:
         self.certification = CertificationHistory()
         self.in_cluster = self.sends_keys = False
         self.installing: frozenset[TableStore] = frozenset()
-        self.hurry_installation: Callable[[], None] = lambda: None
+        self.advance_installation: Callable[[], object] = lambda: None
         self.state_replaced_at = 0
         self.is_debug = debug
         self.prune_wanted = False
@@ -250,12 +250,6 @@ class EngineState:
             self.pending_reads.pop(prepared, None)
             commits.release(prepared.reserved_in, prepared)
 
-    def is_closed_to(self, changes: Changes) -> bool:
-        """Whether changes cannot be published beside the installation, because their table is on disk or must move."""
-        return any(
-            store in self.installing and (store.is_on_disk or not isinstance(writes, dict)) for store, writes in changes
-        )
-
     def publish(
         self,
         changes: Changes,
@@ -280,11 +274,8 @@ class EngineState:
         Raises:
             OperationalError: 53100, 58030: a durable database cannot write them; nothing has changed.
         """
-        if self.installing and self.is_closed_to(changes):
-            self.hurry_installation()
         if self.failure is not None:
             raise self.failure.again()
-        version = self.head[0] + 1
         placement = self.placement
         for store, writes in changes:
             placement.rows_until_review -= len(writes)
@@ -292,6 +283,7 @@ class EngineState:
                 placement.move_now(store)
         if placement.rows_until_review < 0:
             placement.review(changes)
+        version = self.head[0] + 1  # A move may have completed an installation.
         if self.recent.entries is not None:
             self.recent.note(version, changes)
         if dots is None:

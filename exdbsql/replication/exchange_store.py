@@ -23,7 +23,7 @@ SYNC_ROWS: Final = 30_000
 """The log is synced after this many staged rows, so that no commit's sync has to write much more."""
 
 PAUSE_S: Final = 0.02
-"""The interval at which a commit to a closed table looks for the end of the installation."""
+"""The interval at which the status looks whether the commit lock is free."""
 
 
 class ClusterExchangeStore:

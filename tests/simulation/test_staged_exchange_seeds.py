@@ -58,8 +58,7 @@ def test_nodes_may_place_a_table_differently(kind, seeds):
 @pytest.mark.parametrize(
     ("bug", "first", "says"),
     [
-        ("table-is-not-closed", 6, "shows a part of an exchange"),
-        ("no-generation", 1, "shows a part of an exchange"),
+        ("batch-is-not-applied", 1, "which names"),
         ("dots-stay-behind", 1, "the change is not there"),
         ("spilled-keys-are-free", 8, "the change is not there"),
         ("saved-dots-are-lost", 1, "the change is not there"),

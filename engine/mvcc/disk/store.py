@@ -165,7 +165,7 @@ class DiskStore(DiskRows):
     # Bulk changes
 
     def fill(self, writes: Writes) -> None:
-        """Write rows and their index entries without versions: to a store that no reader knows, or after `begin_bulk`."""
+        """Write rows and their index entries without versions, to a store that no reader knows."""
         self._contents.fill(writes, self.table.secondary_indexes())
         self.table._journals.abandon()
 
@@ -177,10 +177,6 @@ class DiskStore(DiskRows):
     def rebuild_index(self, index: Index) -> None:
         self._contents.spaces.pop(index, None)
         self._contents.space_of(index)
-
-    def begin_bulk(self, version: int, keys: Collection[Key]) -> None:
-        """Let `fill` write `keys` as `version`. No other commit may change the table before that is published."""
-        self._begin_generation(version, self._contents.fork(), keys)
 
     def replace_contents(self, version: int, staged: "DiskStore") -> None:
         """Replace all rows by those of a store with the same definition, which the caller gives up."""

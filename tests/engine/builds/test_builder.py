@@ -15,6 +15,7 @@ from exdbsql.engine.ddl.stores import indexes_for
 from exdbsql.engine.mvcc import disposal
 from exdbsql.engine.mvcc.builds import slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.operator_classes import Term
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed
@@ -182,9 +183,8 @@ class MovingWriter(Writer):
         if choice > 0.6:
             db.placement.move_now(store)
         if store.is_on_disk and choice < 0.02:
-            store.storage.begin_bulk(db.head[0] + 1, ())
-            store.storage.fill(writes)
-            writes = {}
+            writes, rows = SpilledWrites(db.disk, store), writes
+            writes.update(rows)
         super().publish(writes)
 
 

@@ -14,6 +14,8 @@ from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.builds.table_build import Conversion
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.disk.staged_batch import apply_spilled
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import ALL_GROUPS
@@ -168,8 +170,9 @@ class BulkHistory(History):
         self.changes.append({key for key, row in writes.items() if row or key in self.rows[-1]})
         self.rows.append(changed(self.rows[-1], writes))
         MoveToDisk(self.store, DISK).finish(1)
-        self.store.storage.begin_bulk(2, self.changes[2])
-        return self.store.storage.fill(writes)
+        spilled = SpilledWrites(DISK, self.store)
+        spilled.update({key: writes[key] for key in self.changes[2]})
+        return apply_spilled(self.store, 2, spilled)
 
 
 HISTORIES = [InheritedHistory, DiskHistory, MovedHistory, ReturnedHistory, BulkHistory]

@@ -18,13 +18,14 @@ from exdbsql.engine.mvcc import memory_dots
 from exdbsql.engine.mvcc.disk import dot_space
 from exdbsql.engine.mvcc.disk.dot_space import DotSpace
 from exdbsql.engine.mvcc.disk.dots import DotsMove, move_dots
+from exdbsql.engine.mvcc.disk.staged_batch import StagedBatch
 from exdbsql.engine.mvcc.disk.store import DiskStore
 from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import installation, pieces
 from exdbsql.engine.replication.key_ranges import KeyRanges
 from exdbsql.schema.base.shipment import Phase
-from exdbsql.schema.base.steps import BLOCKED, run_steps
+from exdbsql.schema.base.steps import run_steps
 
 TABLE = "CREATE DISTRIBUTED TABLE t (id int PRIMARY KEY, code int UNIQUE, up int REFERENCES t, body text)"
 
@@ -217,33 +218,36 @@ def test_ddl_that_begins_during_the_installation_misses_no_row(start, ddl):
     assert target.state() == source.state()
 
 
-def test_a_writer_waits_for_the_installation(start):
-    source, target = start(), start()
-    source.load(1, 100)
+@pytest.mark.parametrize("spill", [20_000, 1 << 30])
+@pytest.mark.parametrize("known", [0, 50])
+def test_commits_to_other_rows_pass_the_installation(start, monkeypatch, known, spill):
+    source, target = start(), start(spill=spill)
+    source.load(1, known)
+    run_steps(target.pull(source))
+    source.run("UPDATE t SET code = -code")
+    source.load(known + 1, 100)
+    apply, added = installation.apply_spilled, 0
+    with monkeypatch.context() as patches:
+        patches.setattr(
+            installation, "apply_spilled", lambda *of: (patches.delattr(StagedBatch, "compare"), apply(*of))
+        )
+        for _ in target.pull_partly(source):
+            if target.exchange.is_installing:
+                added += 1
+                target.load(-1000 - added, -1000 - added)
+                assert target.run("SELECT count(*) FROM t").fetchall() == [(known + added,)]
+    target.store.check()
+    assert added > 5 and target.store.count() == 100 + added and start(target).state() == target.state()
+
+
+def test_a_commit_that_moves_the_table_lets_the_installation_finish(start):
+    source, target = start(), start(default="auto", budget=600_000)
+    source.load(1, 40)
     steps = target.pull_partly(source)
-    assert target.run("SELECT count(*) FROM t").fetchall() == [(0,)]
-    target.exchange.pause = steps.__next__
-    target.load(101, 101)
-    assert target.run("SELECT count(*) FROM t").fetchall() == [(101,)]
+    assert not target.store.is_on_disk
+    target.load(101, 1100, 1000)
     run_steps(steps)
-
-
-@pytest.mark.parametrize(("steps_before", "rows"), [(2, 1), (5, 101)])
-def test_a_prepared_commit_goes_first_or_completes_the_installation(start, monkeypatch, steps_before, rows):
-    monkeypatch.setattr(installation, "PREPARED_COMMIT_STEPS", 3)
-    source, target = start(), start()
-    source.load(1, 100)
-    transaction = target.engine.begin()
-    transaction.write(target.store, {0: (0, 0, None, "")})
-    prepared = target.engine.prepare_commit(transaction)
-    steps = target.pull(source)
-    next(cost for cost in steps if cost == BLOCKED)
-    for _ in range(steps_before):
-        next(steps)
-    target.engine.commit_prepared_locally(prepared)
-    assert target.run("SELECT count(*) FROM t").fetchall() == [(rows,)]
-    run_steps(steps)
-    assert target.store.count() == 101 and start(target).state() == target.state()
+    assert target.store.is_on_disk and target.store.count() == 1040 and start(target).state() == target.state()
 
 
 def test_a_failed_installation_shows_no_row_until_recovery_completes_it(start, monkeypatch):
@@ -255,7 +259,7 @@ def test_a_failed_installation_shows_no_row_until_recovery_completes_it(start, m
     steps = target.pull_partly(source)
     reader = target.engine.begin(read_only=True)
     with monkeypatch.context() as faults, pytest.raises(DiskError):
-        faults.setattr(DiskStore, "fill", fail)
+        faults.setattr(DiskStore, "replace_contents", fail)
         run_steps(steps)
     for refused in (lambda: reader.get(target.store, 1), lambda: target.load(0, 0), target.checkpoint):
         with pytest.raises(exdbsql.OperationalError, match="full"):

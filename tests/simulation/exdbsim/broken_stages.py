@@ -7,14 +7,13 @@ from exdbsql.engine.compat import text_changes
 from exdbsql.engine.durability import image
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.mvcc.disk.dots import DotsMove
-from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.disk.staged_batch import StagedBatch
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.replication import installation
 from exdbsql.engine.replication.exchange_log import ExchangeLog
 from exdbsql.engine.replication.installation import Installation
 from exdbsql.engine.replication.merge_target import MergeTarget
 from exdbsql.engine.txn.reads import Reads
-from exdbsql.engine.txn.state import EngineState
 
 
 def _nothing(*arguments):
@@ -42,8 +41,7 @@ BUGS = {
     "pieces-are-not-logged": lambda: patch.object(Redo, "staged", _nothing),
     "commit-is-not-logged": lambda: patch.object(Redo, "installed", _nothing),
     "logging-ignores-checkpoints": lambda: patch.object(ExchangeLog, "_log_state", _nothing),
-    "table-is-not-closed": lambda: patch.object(EngineState, "is_closed_to", _nothing),
-    "no-generation": lambda: patch.object(DiskStore, "begin_bulk", _nothing),
+    "batch-is-not-applied": lambda: patch.object(StagedBatch, "apply", _nothing),
     "dots-stay-behind": lambda: patch.object(DotsMove, "step", _nothing),
     "spilled-keys-are-free": lambda: patch.object(Reservations, "_spilled_by_others", lambda *_: []),
     "saved-dots-are-lost": lambda: patch.object(image, "open_dots", _nothing),

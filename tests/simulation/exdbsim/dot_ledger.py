@@ -154,7 +154,8 @@ class DotLedger:
         for one in pending.live() if self.incoming is not None else ():
             table = one.store.definition.id
             origin, first = first_dots[table]
-            for counter, key in enumerate([key for key in one.writes if SETTLED_HERE in one.dots_of([key])], first):
+            logged = [key for piece in one.pieces() for key in piece.keys]
+            for counter, key in enumerate([key for key in logged if SETTLED_HERE in one.dots_of([key])], first):
                 if (table, (origin, counter)) in self._changes:
                     raise Violation(f"{self.dot((origin, counter))} settles a conflict: it names another change")
                 parents = filter(None, {*self.incoming[table, key], one.store.distributed.get(key)})

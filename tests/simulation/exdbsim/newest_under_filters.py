@@ -25,7 +25,7 @@ class NewestUnderFilters(PartialReplicas):
         self.newest = {}  # (counter, origin, version) by key; a delete has no version
 
     def write(self, node):
-        node.engine.exchange.wait_for_installation()
+        node.engine.exchange.complete_installation()
         before = set(dots_of(node).items())
         super().write(node)
         rows = self.rows(node)

@@ -133,7 +133,7 @@ class PartialReplicas:
 
     def write(self, node):
         key, site, version = self.rng.randrange(KEYS), self.rng.randrange(1, NODES), next(self.versions)
-        node.engine.exchange.wait_for_installation()
+        node.engine.exchange.complete_installation()
         former = self.rows(node).get(key)
         self.ancestors[version] = {former, *self.ancestors[former]}
         with suppress(ConflictError):  # an exchange has reserved the key

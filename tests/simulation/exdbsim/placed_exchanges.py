@@ -11,7 +11,6 @@ from exdbsql.engine.mvcc import moves
 from exdbsql.engine.mvcc.disk import dot_space
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
-from exdbsql.engine.replication import installation
 from exdbsql.engine.replication.exchange_log import ExchangeLog
 from exdbsql.engine.replication.prepared_exchange import PreparedExchange
 from exdbsql.replication.node_storage import NodeStorage
@@ -46,7 +45,6 @@ class PlacedExchanges(StagedExchanges):
                 patch.object(settings, "DEFAULT", settings.StorageSettings(cache=1 << 22, spill=1500)),
                 patch.multiple(Placement, option_of=option_of, allows_disk=allows_disk, _start_mover=lambda _: None),
                 patch.object(PreparedExchange, "should_spill", should_spill),
-                patch.object(installation, "PREPARED_COMMIT_STEPS", 2),
                 patch.object(moves, "STEP_ROWS", 2),
                 patch.object(dot_space, "SPAN_BITS", 2),
             ):
