@@ -285,7 +285,9 @@ class SessionHost:
     def loop_rows(self, txn: Transaction, statement: NestedStatement, values: tuple[Any, ...]) -> Iterable[Row] | int:
         """Like `NestedStatement.run`, but a query runs on demand."""
         (rows, query), stack = self._open(txn, statement, values, fetches_now=True), self.stack
-        loop = query and LoopRows(rows, query, partial(stack.fetching, query.fetch), stack.top.may_commit)
+        loop = (
+            None if query is None else LoopRows(rows, query, partial(stack.fetching, query.fetch), stack.top.may_commit)
+        )
         stack.loops.append(loop)
         return rows if loop is None else loop
 
@@ -366,7 +368,7 @@ class SessionHost:
             )
         while name is None or name in self._block.cursors:
             name = f"<unnamed portal {next(self._portals)}>"
-        more = query and OnDemand(query, self.session.pipeline.streams.fetch)
+        more = None if query is None else OnDemand(query, self.session.pipeline.streams.fetch)
         self._block.cursors[name] = OpenCursor(
             statement.sql,
             statement.shape,

@@ -328,3 +328,17 @@ def test_values_that_were_written_ahead_survive_a_restart(tmp_path, gate, monkey
         shutil.copytree(tmp_path / "open", tmp_path / "crashed")
     with open_durable(tmp_path / "crashed") as database, database.connect() as con:
         assert rows_of(con) == rows
+
+
+def test_an_enum_change_of_many_small_tables_runs_beside_commits_until_it_is_cancelled(gate, cons, pool):
+    con, other = cons[:2]
+    con.execute("CREATE TYPE mood AS ENUM ('sad')")
+    for number in range(3):
+        con.execute(f"CREATE TABLE small{number} AS SELECT 'sad'::mood FROM generate_series(1, 8)")
+    gate.is_open.clear()
+    change = pool.submit(con.execute, "ALTER TYPE mood RENAME VALUE 'sad' TO 'glad'")
+    eventually(lambda: gate.held)
+    other.execute("INSERT INTO other DEFAULT VALUES")
+    con.cancel()
+    assert change.exception(DEADLINE_S).sqlstate == "57014"
+    assert other.execute("SELECT DISTINCT mood::text FROM small0").fetchall() == [("sad",)]
