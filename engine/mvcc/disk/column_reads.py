@@ -26,7 +26,8 @@ def read_columns(
     cache, shared = contents.cache, contents.cache.shared
     space = contents.rows if index is None else contents.space_of(index)
     with shared.lock:
-        writes, segments = cache.writes, cache.segments.setdefault(space.number, [])
+        writes = cache.read_at = cache.writes
+        segments = cache.segments.setdefault(space.number, [])
         segment, part = first_part(segments, bounds, reverse)
         chunks = shared.columns.get(segment, positions) if segment else {}
     if segment and chunks.keys() >= positions | {ENTRIES} and contents.disk.failure is None:

@@ -14,6 +14,9 @@ from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, ColumnCache, Segment,
 from exdbsql.engine.mvcc.disk.layouts import Item
 from exdbsql.schema.base.locks import new_lock
 
+_UNREAD_WRITES: Final = 200
+"""After so many writes without a long read, a table gives up its chunks, so that commits need not evict them."""
+
 
 class RowCache:
     """The budget and the counters.
@@ -44,17 +47,18 @@ class CachedRows:
 
     Attributes:
         segments: those of each key space, by its number.
+        read_at: the value of `writes` at the last long read.
         writes: counts the finished writes. A reader notes it before it reads, so that it cannot cache a replaced row.
     """
 
-    __slots__ = ("__weakref__", "old", "segments", "shared", "writes", "young")
+    __slots__ = ("__weakref__", "old", "read_at", "segments", "shared", "writes", "young")
 
     def __init__(self, disk: Disk) -> None:
         self.shared = cache_of(disk)
         self.young: dict[bytes, Item | None] = {}
         self.old: dict[bytes, Item | None] = {}
         self.segments: dict[int, list[Segment]] = {}
-        self.writes = 0
+        self.writes = self.read_at = 0
         with self.shared.lock:
             self.shared.tables.add(self)
 
@@ -71,6 +75,8 @@ class CachedRows:
                 self.old.pop(stored_key, None)
             self._add(items, size)
             self.writes += 1
+            if self.segments and self.writes > self.read_at + _UNREAD_WRITES:
+                self.segments = {}
 
     def evict_chunks(self, number: int, changes: Iterable[tuple[bytes, Iterable[int]]] | None) -> None:
         """Evict the chunks of some entries and positions, or else all of a key space. The call follows `replace`."""

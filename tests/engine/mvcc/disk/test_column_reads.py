@@ -7,7 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.disk.key_space import KeySpace
-from exdbsql.engine.mvcc.disk import column_reads, contents, ranges
+from exdbsql.engine.mvcc.disk import column_reads, contents, ranges, row_cache
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, ColumnCache
 
 PLACES = "memory", "disk"
@@ -138,6 +138,16 @@ def test_a_commit_evicts_only_what_it_changes(connect, monkeypatch):
     for column, expected in ("b", 0), ("c", 1):
         both(con, "SELECT sum({column}) FROM {t}", column=column)
         assert len(reads) == expected
+
+
+def test_commits_stop_evicting_chunks_that_nobody_reads(connect, monkeypatch):
+    con = filled(connect())
+    both(con, QUERIES[1], n=0)
+    monkeypatch.setattr(row_cache, "_UNREAD_WRITES", 0)
+    monkeypatch.delattr(row_cache.CachedRows, "evict_chunks")
+    both(con, CHANGES[0], n=200)
+    con.commit()
+    both(con, QUERIES[1], n=0)
 
 
 def test_a_scan_decodes_other_columns_only_near_the_rows_that_pass(connect, monkeypatch):
