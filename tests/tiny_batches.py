@@ -1,5 +1,6 @@
 """Lets statements of a few rows cross the borders of batches. As a program, it is the command line with these sizes."""
 
+from exdbsql.engine.mvcc.disk import index_reads
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.large import backlog, pending_rows
 
@@ -7,6 +8,7 @@ from exdbsql.engine.txn.large import backlog, pending_rows
 def use(assign=setattr):
     assign(pending_rows, "ONE_BATCH", 2)
     assign(pending_rows, "BATCH_BYTES", 2000)
+    assign(index_reads, "_FEW_VALUES", 2)
     assign(backlog, "_RECENT_KEYS", 4)
 
 

@@ -43,6 +43,10 @@ class LargeWrites(BatchedMapping[Row | None], MutableMapping[Key, Row | None]):
         """Return the first keys of the rows with a value."""
 
     @abstractmethod
+    def rows_with(self, index: Index, values: Collection[Any]) -> dict[Key, Row]:
+        """Return the rows that have one of some distinct values in a secondary index."""
+
+    @abstractmethod
     def index_range(self, index: Index, near: Bound, far: Bound, reverse: bool, size: int) -> Iterator[tuple[Key, Row]]:
         """Yield the keys and rows of the first `size` distinct entries from `near` towards `far`."""
 
@@ -121,10 +125,8 @@ class Overlay:
             self.rewritten += 1
             writes.update(rows)
         elif writes:
-            for key, row in rows.items():
-                if key in writes:
-                    self.rewritten += 1
-                writes[key] = row
+            self.rewritten += not writes.keys().isdisjoint(rows)
+            writes.update(rows)
         else:
             self.writes = rows
 

@@ -187,6 +187,13 @@ class Reads(View):
         """As `seek_many`, with the keys."""
         store = index.store
         writes = self.by_table[store].writes if store in self.by_table else {}
+        if not (isinstance(writes, dict) or index.is_primary):
+            written = writes.held(keys := store.lookup(index, values, self.snapshot))
+            keys = [*filterfalse(written.__contains__, keys)]
+            return [
+                *zip(keys, store.get_many(keys, self.snapshot), strict=True),
+                *writes.rows_with(index, values).items(),
+            ]
         if len(writes) <= _WRITES_PER_VALUE * len(values) and not any(writes.values()):  # at most deletions
             keys = list(filterfalse(writes.__contains__, store.lookup(index, values, self.snapshot)))
             return list(zip(keys, store.get_many(keys, self.snapshot), strict=True))

@@ -43,7 +43,7 @@ _TIME = r"(\d{1,2}):(\d{1,2})(?::(\d{1,2})(\.\d*)?)?"
 _ZONE = r"(?:(Z|UTC|GMT)|([+-])(\d{1,2})(?::?(\d{2}))?(?::(\d{2}))?)"
 _TIMESTAMP_TEXT = re.compile(rf"\s*{_DATE}(?:(?:\s+|\s*[Tt]\s*){_TIME}\s*{_ZONE}?)?\s*", re.IGNORECASE | re.ASCII)
 _CANONICAL_TEXT = re.compile(
-    r"\d{4}-\d\d-\d\d(?:[ T](?!24)\d\d:\d\d:\d\d(?:\.\d{1,6})?(?:Z|[+-]\d\d:[0-5]\d)?)?", re.ASCII
+    r"\d{4}-\d\d-\d\d(?:[ T](?!24)\d\d:\d\d:\d\d(?:\.\d{1,6})?(?:Z|[+-]\d\d(?::[0-5]\d)?)?)?", re.ASCII
 )
 _TIME_TEXT = re.compile(rf"\s*{_TIME}\s*{_ZONE}?\s*", re.IGNORECASE | re.ASCII)
 

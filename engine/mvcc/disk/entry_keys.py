@@ -5,9 +5,11 @@ that key. A value of several columns is the concatenation of its parts, so a pre
 Inverted indexes and EXCLUDE constraints have the entries of :mod:`.search_keys`.
 """
 
-from collections.abc import Callable, Collection
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Any, Final
 
+from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.disk.search_keys import conflict_entries, postings
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
@@ -15,8 +17,10 @@ from exdbsql.engine.mvcc.inverted_index import InvertedIndex
 from exdbsql.engine.mvcc.keys import TOP
 from exdbsql.engine.mvcc.sorted_set import Bound, Resumption
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.types.key_encoding import encode_key
 
+_MOST_READ: Final = 128
 _NULL_LOW: Final = b"\x01"
 NULL_HIGH: Final = encode_key(None)
 END: Final = b"\xff"
@@ -65,3 +69,22 @@ def _position(index: Index, bound: tuple[Any, bool]) -> bytes:
     probe, is_after = bound
     encoded = encode_value(index, probe)
     return encoded + END if is_after and (index.width == 1 or len(probe) == index.width) else encoded
+
+
+def find_values(space: KeySpace, index: Index, values: Iterable[Any]) -> Iterator[tuple[int, bytes]]:
+    """Yield the stored keys of the entries with distinct values, each after the position of its value.
+
+    It searches in the order of the entries, so that one read serves neighbouring values.
+    """
+    starts = sorted((encode_value(index, value), at) for at, value in enumerate(values) if value is not OUTSIDE)
+    read, entries, keys, uses = space.pinned().read, [b""], [b""], 1
+    for prefix, at in yielding(starts):
+        start, stop = prefix, prefix + END
+        while start < stop:
+            if entries[-1] < start:
+                (entries, keys), uses = read(start, None, False, min(2 * uses, _MOST_READ)), 0
+                if not entries:
+                    return
+            for key in keys[bisect_left(entries, start) : bisect_left(entries, stop)]:
+                yield at, key
+            start, uses = entries[-1] + b"\0", uses + 1

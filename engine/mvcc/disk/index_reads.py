@@ -7,7 +7,7 @@ from operator import attrgetter, itemgetter
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.batches import FIRST_BATCH
-from exdbsql.engine.mvcc.disk.entry_keys import END, NULL_HIGH, encode_bounds, encode_value
+from exdbsql.engine.mvcc.disk.entry_keys import END, NULL_HIGH, encode_bounds, encode_value, find_values
 from exdbsql.engine.mvcc.disk.layouts import Columns
 from exdbsql.engine.mvcc.disk.ranges import Stretch, beyond, stretches
 from exdbsql.engine.mvcc.disk.rows import DiskRows
@@ -17,11 +17,12 @@ from exdbsql.engine.mvcc.overlay import Overlay
 from exdbsql.engine.mvcc.sorted_set import Bound, Resumption
 from exdbsql.engine.mvcc.storage import NEWEST, View
 from exdbsql.engine.mvcc.versions import Key
-from exdbsql.schema.base.preemption import yielding
 
 _Found = tuple[bytes, Key, Any]
 """A position in an index, a key and its row."""
 _FEW_OWN: Final = 32
+_FEW_VALUES: Final = 100
+"""More values bypass the cache of ranges."""
 _position: Final = itemgetter(0)
 _item: Final = itemgetter(1, 2)
 _row: Final = itemgetter(2)
@@ -41,6 +42,10 @@ def lookup(store: DiskRows, index: Index, values: Collection[Any], snapshot: int
     if index.is_primary:
         return [key for key, row in zip(values, store.get_many(values, snapshot), strict=True) if row is not None]
     contents, keys = store._contents.at(snapshot), []
+    if len(values) > _FEW_VALUES and index.unique and contents.versions.latest <= snapshot < NEWEST:
+        items = contents.items([key for _, key in sorted(find_values(contents.space_of(index), index, values))])
+        if contents.versions.latest <= snapshot:
+            return [key for key, _ in items]
     for value in values:
         for stretch in stretches(contents, index, snapshot, bounds_of(index, value), FIRST_BATCH):
             keys += stretch.keys
@@ -56,16 +61,13 @@ def may_contain(store: DiskRows, index: Index, values: Collection[Any], snapshot
         return any(contents.rows.get_many(list(map(contents.encode, values)))) or bool(
             store.changed_keys(snapshot, values)
         )
-    space, bounds = contents.space_of(index), [bounds_of(index, value) for value in values]
-    if len(bounds) <= FIRST_BATCH:
-        return any(space.read_cached(*one, False, 1)[0] for one in bounds) or store.table.changed_at > snapshot
-    read, following = space.pinned().read, [b""]
-    for start, stop in yielding(sorted(bounds)):  # One read answers for all values before the entry that it finds.
-        if following[0] < start and not (following := read(start, None, False, 1)[0]):
-            break
-        if following[0] < stop:
-            return True
-    return store.table.changed_at > snapshot
+    space = contents.space_of(index)
+    if len(values) > _FEW_VALUES:
+        return any(find_values(space, index, values)) or store.table.changed_at > snapshot
+    return (
+        any(space.read_cached(*bounds_of(index, value), False, 1)[0] for value in values)
+        or store.table.changed_at > snapshot
+    )
 
 
 def seek(

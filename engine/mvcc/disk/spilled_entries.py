@@ -1,12 +1,13 @@
 """The entries of spilled rows in one secondary index."""
 
 from collections.abc import Collection, Iterable
+from itertools import pairwise
 from operator import eq, itemgetter
 from typing import Any
 
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
-from exdbsql.engine.mvcc.disk.entry_keys import END, encode_value, entry_keys
+from exdbsql.engine.mvcc.disk.entry_keys import entry_keys, find_values
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.base.preemption import give_way
@@ -69,9 +70,8 @@ class SpilledEntries:
 
     def repeats_any(self, values: Iterable[Any]) -> bool:
         """Whether several rows have one of the values that a unique index would refuse."""
-        index, read = self.index, self.space.pinned().read
-        starts = sorted(encode_value(index, value) for value in values if not index.is_null(value))
-        return any(len(read(start, start + END, False, 2)[0]) > 1 for start in starts)
+        distinct = {value for value in values if not self.index.is_null(value)}
+        return any(one[0] == other[0] for one, other in pairwise(find_values(self.space, self.index, distinct)))
 
     def has_repeats(self) -> bool:
         """Whether several rows have any one value, which may be NULL."""

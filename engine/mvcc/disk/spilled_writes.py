@@ -22,7 +22,7 @@ from typing import Any, Final, Protocol, cast
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.mvcc.disk import conflicts
-from exdbsql.engine.mvcc.disk.entry_keys import END, encode_bounds, encode_parts, encode_value
+from exdbsql.engine.mvcc.disk.entry_keys import END, encode_bounds, encode_parts, encode_value, find_values
 from exdbsql.engine.mvcc.disk.key_sample import KeySample
 from exdbsql.engine.mvcc.disk.layouts import FIRST_TAG, Columns, Item, codec_of
 from exdbsql.engine.mvcc.disk.spilled_entries import SpilledEntries, identity_of
@@ -197,6 +197,11 @@ class SpilledWrites(LargeWrites):
             return []
         start = encode_value(index, value)
         return [key for key, _ in islice(self._between(index, start, start + END, False, limit or BATCH_KEYS), limit)]
+
+    def rows_with(self, index: Index, values: Collection[Any]) -> dict[Key, Row]:
+        return self.by_key(
+            self.rows.get_many([key for _, key in find_values(self.entries(index).space, index, values)])
+        )
 
     def index_range(self, index: Index, near: Bound, far: Bound, reverse: bool, size: int) -> Iterator[Item]:
         bounds = encode_bounds(

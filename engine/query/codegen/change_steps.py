@@ -8,7 +8,7 @@ from exdbsql.engine.query.codegen.harmless import is_column
 from exdbsql.engine.query.codegen.part_order import may_change_a_row_twice
 from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import CteScan, Plan, PointAccess, Scan, Values, walk
+from exdbsql.engine.query.ir.plan import CteScan, ParamRows, Plan, PointAccess, Project, Scan, Values, walk
 from exdbsql.engine.query.ir.statements import (
     BoundStatement,
     Change,
@@ -23,7 +23,7 @@ from exdbsql.engine.query.ir.statements import (
 )
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, uses_large_objects
 from exdbsql.engine.txn.lock_needs import key_columns
-from exdbsql.engine.txn.writes.conflicts import arbiter_indexes
+from exdbsql.engine.txn.writes.conflicts import FEW_ROWS, arbiter_indexes
 from exdbsql.schema.base.lock_modes import PROBE, REPLACED, UPDATED
 from exdbsql.schema.model.partition_references import keys_to_rows
 from exdbsql.schema.model.table import Table
@@ -34,6 +34,13 @@ def has_one_row(source: Plan) -> bool:
     if isinstance(source, Values):
         return len(source.rows) == 1
     return isinstance(source, Scan) and isinstance(source.access, PointAccess)
+
+
+def given_rows(source: Plan) -> int | None:
+    """The approximate number of rows of a VALUES list, or None for another plan."""
+    if isinstance(source, Project) and isinstance(source.child, ParamRows):
+        return source.child.count
+    return len(source.rows) if isinstance(source, Values) else None
 
 
 def assigned_columns(row: CheckedRow, values: Sequence[Expr], old_rel: int) -> frozenset[int]:
@@ -99,7 +106,7 @@ def reads_after_writes(bound: BoundStatement) -> bool:
         case Insert(conflict=conflict, returning=returning, source=source) if conflict is not None:
             later = as_tuple((conflict, returning))  # With sequence calls in these, the source is read row by row.
             return reads_tables(later) or (uses_sequences(later) and reads_tables((source,)))
-        case Insert(source=source, returning=returning) if not isinstance(source, Values):
+        case Insert(source=source, returning=returning) if given_rows(source) is None:
             return reads_tables((returning,))
         case Merge(whens=whens, returning=returning):
             return reads_tables((whens, returning))
@@ -108,11 +115,11 @@ def reads_after_writes(bound: BoundStatement) -> bool:
 
 def has_batches(bound: BoundStatement, change: Change, *, is_observed: bool) -> bool:
     """Whether a change may have more rows than fit into memory."""
-    if change.row.is_view or has_one_row(change.source) or isinstance(change.source, Values):
+    if change.row.is_view or has_one_row(change.source):
         return False
     if bound.is_batch:  # Otherwise COPY runs the statement once for each batch.
         return only_inserts(bound) and (is_observed or references_itself(change.row.table))
-    return True
+    return given_rows(change.source) is None
 
 
 def only_inserts(bound: BoundStatement) -> bool:
@@ -148,7 +155,7 @@ def _changes_identity(table: Table, assigned: frozenset[int], catalog: Catalog) 
 def may_reorder(change: Change, catalog: Catalog) -> bool:
     """Whether a MERGE or an upsert may write its updated rows before the new rows that precede them."""
     table = change.row.table
-    if change.row.firing is not None or change.row.is_view:
+    if change.row.firing is not None or change.row.is_view or 0 < (given_rows(change.source) or 0) <= FEW_ROWS:
         return False
     if isinstance(change, Merge):
         sets = (

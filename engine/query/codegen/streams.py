@@ -174,7 +174,7 @@ class StreamCompiler:
 
     def unlisted(self, rows: str) -> str:
         """The iterable of a loop is a bare variable only if it is a list."""
-        return f"iter({rows})" if self.module.spills else rows
+        return f"iter({rows})" if self.module.reads_disk else rows
 
     def _named(self, alias: str, rows: str, frame: Frame) -> str:
         return rows if rows.isidentifier() else frame.assign(f"rows_{alias}", rows)

@@ -13,7 +13,7 @@ from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame, indented, nested_loops
 from exdbsql.engine.query.codegen.recheck import recheck
 from exdbsql.engine.query.codegen.streams import StreamCompiler
-from exdbsql.engine.query.ir.plan import Join, Scan, provided_rels, walk
+from exdbsql.engine.query.ir.plan import CteScan, FunctionScan, Join, PointAccess, ProjectSet, Scan, provided_rels, walk
 from exdbsql.engine.query.ir.statements import Delete, Merge, Update
 from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.engine.txn.writes.partitions import lock_in_leaves
@@ -36,8 +36,11 @@ class TargetRows:
         self._is_volatile = is_volatile
         self._streams, self._module, self._change, self._on_demand = streams, streams.module, change, on_demand
         frame = self._frame = streams.module.root
-        is_listed = has_one_row(change.source) or (isinstance(change.source, Scan) and not self._module.reads_disk)
-        self._may_spill = not (is_listed or on_demand or change.row.is_view)
+        is_large = any(  # Items of tables in memory only refer to their rows.
+            isinstance(node, (FunctionScan, ProjectSet)) or (self._module.reads_disk and _finds_many(node))
+            for node in walk(change.source)
+        )
+        self._may_spill = is_large and not (on_demand or change.row.is_view or has_one_row(change.source))
         if not isinstance(change, Merge):
             streams.scans.expect_change(change.source)
         if self._may_spill:
@@ -106,7 +109,7 @@ class TargetRows:
         if not has_one_row(change.source) and (self._on_demand or self._is_volatile):
             call = f"in_batches(lambda found: {call}, found, {not self._on_demand})"
         elif self._may_spill:
-            call = f"all_locked(txn, lambda found: {call}, found)"
+            call = f"{call} if type(found) is list else all_locked(txn, lambda found: {call}, found)"
         if isinstance(change, Merge) and isinstance(join := change.source, Join) and join.kind == "full":
             return [
                 "unmatched = []",
@@ -163,3 +166,7 @@ class TargetRows:
             f"return None if action is None else ({self._item})",
         ]
         return ["def recheck(item, key, row):", *indented(body.lines)]
+
+
+def _finds_many(node: object) -> bool:
+    return isinstance(node, CteScan) or (isinstance(node, Scan) and not isinstance(node.access, PointAccess))

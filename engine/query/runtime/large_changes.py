@@ -26,10 +26,8 @@ def all_found(txn: Transaction, store: TableStore, items: Iterator[Any]) -> list
     return buffered(work_area(txn), chain(first, items))
 
 
-def all_locked(txn: Transaction, lock: Callable[[list[Any]], list[Any]], found: list[Any] | RowFile) -> Iterable[Any]:
+def all_locked(txn: Transaction, lock: Callable[[list[Any]], list[Any]], found: RowFile) -> Iterable[Any]:
     """Return the result of `lock` for all items. Only the pages that it changes are written again."""
-    if isinstance(found, list):
-        return lock(found)
     txn.locker.expect(len(found))
     rechecked, start = RowFile(work_area(txn)), 0
     pages: list[tuple[Callable[[int], list[Any]], int]] = []

@@ -165,7 +165,8 @@ def _change_children(
         accepted = txn.row_rules(store).accepted
         if store.definition.partition_of is not None:
             accepted = partial(_accepted_in_partition, store, admits(txn.dictionary, store.name))
-        for batch in _batches(statement, store, children):
+        is_short = len(children) <= pending_rows.ONE_BATCH and not txn.has_spilled
+        for batch in ([*children],) if is_short else _batches(statement, store, children):
             rows = [None] * len(batch) if removes else _new_rows(txn, reference, action, gone, columns, batch)
             if triggers.before_row or triggers.before_statement or txn.row_rules(store).checks_use_session:
                 for (_, key, old), new in zip(yielding(batch), rows, strict=True):
@@ -181,8 +182,7 @@ def _change_children(
 
 
 def _batches(statement: "Statement", store: TableStore, children: Iterable[Child]) -> Iterator[list[Child]]:
-    is_short = type(children) is list and len(children) <= pending_rows.ONE_BATCH
-    for batch in (children,) if is_short else pending_rows.target_batches(statement.txn, store, children):
+    for batch in pending_rows.target_batches(statement.txn, store, children):
         yield [*batch]
         if statement.txn.has_spilled:
             statement.spill()

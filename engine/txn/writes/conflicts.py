@@ -1,7 +1,7 @@
 """Finds and locks the existing row for ON CONFLICT. `arbiters` names the keys to consult, or is empty for all."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import starmap
+from itertools import filterfalse, starmap
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.index import Index
@@ -17,7 +17,8 @@ from exdbsql.engine.txn.writes.rows import newer_holders
 from exdbsql.schema.base.preemption import give_way, preempted
 
 _LARGEST_BATCH: Final = 1024
-_FEW_ROWS: Final = 4
+FEW_ROWS: Final = 8
+"""So few rows are faster one by one."""
 
 
 def find_conflict(
@@ -44,11 +45,17 @@ def find_conflict(
 
 def find_conflicts(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[Row]) -> list[Any]:
     """The result of `find_conflict` for each row."""
-    if len(rows) < _FEW_ROWS or store.key_of is None or arbiter_indexes(store, arbiters) != [store.primary]:
+    if store.exclusions:
         return [find_conflict(txn, store, arbiters, row) for row in rows if not preempted or give_way()]
     txn.arbiters |= {(store.name, arbiters)}
-    keys = [*map(store.key_of, rows)]
-    return [(old and key, old) for key, old in zip(keys, txn.get_each(store, keys), strict=True)]
+    found: dict[int, Any] = {}
+    for index in arbiter_indexes(store, arbiters):
+        values = {at: index.verify(row) for at, row in enumerate(rows) if at not in found}
+        wanted = [*filterfalse(index.is_null, dict.fromkeys(values.values()))]
+        items = txn.get_many_items(store, wanted) if index.is_primary else txn.seek_many_items(index, wanted)
+        holders = {index.value_of(item[1]): item for item in reversed(items)}
+        found |= {at: holders[value] for at, value in values.items() if value in holders}
+    return [found.get(at, (None, None)) for at in range(len(rows))]
 
 
 def arbiter_indexes(store: TableStore, arbiters: tuple[str, ...]) -> list[Index]:
@@ -93,7 +100,7 @@ def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], ro
     """Return False if a lock is busy, or if the snapshot had to move so that the search must be repeated."""
     existing: list[Key] = []
     new: list[Row] = []
-    found = iter(find_conflicts(txn, store, arbiters, rows)) if len(rows) > 1 else None
+    found = iter(find_conflicts(txn, store, arbiters, rows)) if len(rows) > FEW_ROWS else None
     for row in rows:
         if (key := (next(found) if found else find_conflict(txn, store, arbiters, row))[0]) is None:
             new.append(row)
@@ -128,7 +135,7 @@ def _new_keys(
     """The free primary keys of rows, and their values under the immediate constraints."""
     keys = [] if store.key_of is None else [*map(store.key_of, rows)]
     if arbiters and store.primary is not None and store.primary.name not in arbiters:
-        keys = [key for key in keys if txn.get(store, key) is None]
+        keys = [key for key, row in zip(keys, txn.get_each(store, keys), strict=True) if row is None]
     values = new_values(store, [(None, None, row) for row in rows]) if store.checked_indexes else []
     return keys, [one for one in values if one[0].name not in txn.deferral.deferred_of(store)]
 

@@ -321,7 +321,7 @@ class Statement:
         is_parent = triggers.event != "INSERT" and store in links.incoming
         if not (every or is_parent or (triggers.event != "DELETE" and store in links.outgoing)):
             return None, ()
-        return events[:3], [(key, old, new, some and [*map(every.index, some)]) for key, old, new, some in rows]
+        return events[:3], [(*one[:3], None if one[3] is None else [*map(every.index, one[3])]) for one in rows]
 
     def _run_spilled(self, queue: Backlog) -> None:
         for label, items in queue.drain():

@@ -94,7 +94,7 @@ class StatementLocks(LockOwner):
         cluster = self.manager.cluster
         for space, keys, wanted in needs:
             store, mode = self._engine.tables_by_id.get(space[1]), wanted if wanted > 0 else -wanted
-            if store is not None and (missing := self._missing(store, space, keys, mode)):
+            if store is not None and (missing := self._missing(store, space, keys, mode) if self._held else (*keys,)):
                 self._key_count += len(missing)
                 if self._key_count > self._most_keys and escalates and self._escalate(store, space, missing, wanted):
                     position = self.position
