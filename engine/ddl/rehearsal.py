@@ -29,7 +29,7 @@ from exdbsql.engine.txn.waivers import waivers_of
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.preemption import give_way
-from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.delta import apply_delta
 from exdbsql.schema.model.dictionary import Dictionary
@@ -102,28 +102,36 @@ def rehearse(
             changes[store] = written[table.table_id]
     if transaction is not None:
         changes.update(change for change in changes_of(transaction) if change[0].definition.is_temporary)
+        for writes in changes.values():
+            if type(writes) is SpilledWrites:
+                writes.thaw()  # This may copy them.
+    _stage_all(tables, changes, rehearsal)
+    check_ahead(database, tables.links, changes, known, rehearsal)
+    _stage_all(tables, changes, rehearsal)  # An empty table may have got a row meanwhile.
+
+
+def _stage_all(tables: SchemaChange, changes: Mapping[TableStore, Writes], rehearsal: Rehearsal) -> None:
     for store, writes in changes.items():
         if type(writes) is SpilledWrites:
-            if transaction is not None:
-                writes.thaw()  # This may copy them.
             kept = tables.indexes.get(store, {}).values()
             stage_writes(store, writes, dict.fromkeys((*store.secondary_indexes(), *kept)), rehearsal)
-    check_ahead(database, tables.links, changes, known, rehearsal)
 
 
 def _known_of(database: EngineState, transaction: Transaction) -> Known:
     snapshot = transaction.snapshot
     is_checked = transaction.has_one_snapshot and transaction.catalog is None and not transaction.began_during_ddl
     passed_at = snapshot if is_checked and not database.code.has_deferrable else -1
-    return Known(waivers_of(transaction), database.head[0], snapshot, passed_at)
+    uses_log = transaction.has_spilled  # `commit_locally` has cleared it
+    return Known(waivers_of(transaction), database.head[0], snapshot, passed_at, database.in_cluster and uses_log)
 
 
 def rehearse_transaction(database: EngineState, transaction: Transaction, rehearsal: Rehearsal) -> None:
     """Call `rehearse` on the origin, and catch up with the commits since."""
     catalog = transaction.catalog
-    resolved = None if catalog is None else resolve(database, transaction, catalog)
-    rehearse(database, resolved, written_by(transaction), rehearsal, transaction)
-    rehearsal.catch_up()
+    with suppress(ConflictError):  # the commit follows other DDL first, and then decides
+        resolved = None if catalog is None else resolve(database, transaction, catalog)
+        rehearse(database, resolved, written_by(transaction), rehearsal, transaction)
+        rehearsal.catch_up()
 
 
 def written_by(transaction: Transaction) -> dict[int, Writes]:
@@ -144,14 +152,32 @@ def rehearsed_locally(database: EngineState, transaction: Transaction) -> Iterat
         if database.redo is not None:
             run = partial(rehearsal.run, "logging rows", sum(map(len, spilled)))
             stack.enter_context(database.redo.parts_ahead(changes, database.commit_lock, run))
-        with suppress(ConflictError):  # the commit follows other DDL first, and then decides
-            rehearse_transaction(database, transaction, rehearsal)
+        rehearse_transaction(database, transaction, rehearsal)
 
-    with closing(transaction.own_builds()), ExitStack() as stack:
+    with large_commit(database, transaction) as stack:
         for writes in spilled:
             stack.callback(writes.drop_derived)
         run_cancellable(transaction, work)
         yield
+
+
+@contextmanager
+def large_commit(database: EngineState, transaction: Transaction) -> Iterator[ExitStack]:
+    """After the commit in the block, record its dots, and then close its rehearsal and the yielded stack."""
+    late, pacing = database.late_dots, Pacing(database)
+    with closing(transaction.own_builds()), ExitStack() as stack:
+        for _, writes in changes_of(transaction):
+            if type(writes) is SpilledWrites:
+                stack.callback(writes.forget_proofs)
+        stack.callback(late.committers.discard, transaction)
+        if database.sends_keys or not database.in_cluster:  # Below feature level 3, the log lists all dots.
+            late.committers.add(transaction)
+        yield stack
+        while late.runs:
+            with database.commit_lock:
+                database.record_late_dots()
+            with suppress(OperationalError):  # It is too late for a cancellation.
+                pacing.pause()
 
 
 def _alter_tables(

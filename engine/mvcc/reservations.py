@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.growth import LARGE_KEYS, Staggering
 from exdbsql.engine.mvcc.versions import Key
 
 
-class _Spilled:
+class SpilledReservations:
     """One holder's reservations on disk. `relied` maps each key to itself."""
 
     def __init__(self, disk: Disk) -> None:
@@ -37,7 +37,7 @@ class Reservations:
         self.keys: dict[Key, object] = {}
         self.values: dict[tuple[str, Any], object] = {}
         self.relied: dict[Key, tuple[object, ...]] = {}
-        self.spilled: dict[object, _Spilled] = {}
+        self.spilled: dict[object, SpilledReservations] = {}
         self._batches: dict[object, list[Any]] = {}  # by holder, the (keys, values, relied keys) of each call
         self._staggering = Staggering()
 
@@ -59,7 +59,7 @@ class Reservations:
         for one in self._spilled_by_others(holder):
             yield from one.keys or ()
 
-    def _spilled_by_others(self, holder: object) -> list[_Spilled]:
+    def _spilled_by_others(self, holder: object) -> list[SpilledReservations]:
         return [one for other, one in self.spilled.items() if other is not holder]
 
     def key_taken(self, key: Key, holder: object) -> bool:
@@ -95,7 +95,7 @@ class Reservations:
     def spill(self, holder: object, keys: Collection[Key] | None, disk: Disk) -> None:
         """Keep a holder's further values and referenced rows on disk. If given, `keys` has all its keys from now on."""
         if holder not in self.spilled:
-            self.spilled[holder] = _Spilled(disk)
+            self.spilled[holder] = SpilledReservations(disk)
         if keys is not None:
             self.spilled[holder].keys = keys
 

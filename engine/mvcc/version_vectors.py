@@ -179,10 +179,11 @@ class Dots:
 
     @knowledge.setter
     def knowledge(self, knowledge: Knowledge) -> None:
-        self._advance(knowledge.bound)
+        self.advance(knowledge.bound)
         self._knowledge = knowledge
 
-    def _advance(self, vector: Mapping[int, int]) -> None:
+    def advance(self, vector: Mapping[int, int]) -> None:
+        """Let the table's vector cover another one."""
         self.highest = max(self.highest, max(vector.values(), default=0))
         self.vector = merged(self.vector, vector)
 
@@ -220,7 +221,7 @@ class Dots:
         dots = list(map(itemgetter(1), made))
         self.note_arrivals(dots)
         self.assign(list(map(itemgetter(0), made)), dots)
-        self._advance({dot[0]: dot[1] for dot in sorted(dots, key=_counter)})
+        self.advance({dot[0]: dot[1] for dot in sorted(dots, key=_counter)})
 
     def listed(self, made: KeyDots | DotRun) -> Iterator[tuple[Key, Dot]]:
         """Yield the keys and dots that `record` would record."""

@@ -85,7 +85,8 @@ class Exchange:
             store = self._database.tables.get(table)
             if store is None or store.distributed is None:
                 return 0
-            return shipments.count_lacking(store.distributed, Knowledge.of(vector), row_filter)
+            late = self._database.late_dots.count(store.distributed)
+            return late + shipments.count_lacking(store.distributed, Knowledge.of(vector), row_filter)
 
     def vectors(self, tables: Sequence[str]) -> dict[str, Knowledge]:
         """The knowledge of each table.
@@ -104,11 +105,15 @@ class Exchange:
         Raises:
             ProgrammingError: as `vectors`.
         """
-        while self.is_installing:
+        while True:
+            with self._database.commit_lock:
+                if not self._cost_of_waiting():
+                    selections = [
+                        self._select(name, known, (filters or {}).get(name)) for name, known in wanted.items()
+                    ]
+                    reader = self._database.begin(read_only=True)
+                    break
             yield None
-        with self._database.commit_lock:
-            selections = [self._select(table, vector, (filters or {}).get(table)) for table, vector in wanted.items()]
-            reader = self._database.begin(read_only=True)
         try:
             for selection in selections:
                 yield from selection.read(reader)
@@ -130,15 +135,18 @@ class Exchange:
     def _locked(self, steps: Steps[T], check: Callable[[], None] = lambda: None) -> Steps[T]:
         """Run `check` and each step under the commit lock, while no installation is in progress."""
         while True:
-            while self.is_installing:
-                yield BLOCKED
             with self._database.commit_lock:
-                check()
-                try:
-                    cost = next(steps)
-                except StopIteration as end:
-                    return cast(T, end.value)
+                if not (cost := self._cost_of_waiting()):
+                    check()
+                    try:
+                        cost = next(steps)
+                    except StopIteration as end:
+                        return cast(T, end.value)
             yield cost
+
+    def _cost_of_waiting(self) -> int:
+        """Under the commit lock, return 0 if all dots match the visible rows. Otherwise help to get there."""
+        return (self._database.record_late_dots() or BLOCKED) if self.is_installing else 0
 
     def prepare(self, operation: str, shipped: Shipped, keep: str | None = None) -> Steps[list[dict[str, int]]]:
         """Validate incoming rows by R10 and the constraints, and reserve their keys until `finish`.
@@ -165,8 +173,7 @@ class Exchange:
             taken = yield from self._locked(self._validate(pending, shipped, keep), partial(_check_tables, pending))
             for store in overflowing_tables(self._database, pending):
                 yield from self._database.placement.move_steps(store)
-            for one in pending.live():
-                yield from one.stage()
+            yield from pending.stage()
         except Exception as error:
             if isinstance(error, IntegrityError):
                 error.hint = error.hint or _WHAT_HELPS.get(error.sqlstate)
@@ -254,6 +261,9 @@ class Exchange:
     def free_garbage(self) -> None:
         """Free a part of the row versions that large exchanges have replaced."""
         self._garbage = [one for one in self._garbage if one.free_some()]
+        if self._database.late_dots.runs and not self._database.late_dots.committers:  # after an interrupt
+            with self._database.commit_lock:
+                self._database.record_late_dots()
 
     def _commit(self, operation: str, pending: PreparedExchange) -> Steps[Installation | None]:
         """Publish a small exchange, or log the commit of a large one and begin its installation."""
@@ -290,11 +300,14 @@ class Exchange:
 
     @property
     def is_installing(self) -> bool:
-        """Whether tables hold rows and dots of an exchange that is not visible yet."""
-        return (installation := self._installation) is not None and not installation.is_done
+        """Whether tables hold rows and dots of an exchange that is not visible yet, or lack the dots of a commit."""
+        installation = self._installation
+        return bool(self._database.late_dots.runs) or (installation is not None and not installation.is_done)
 
     def complete_installation(self) -> None:
         """Run the rest of an installation now. The caller holds the commit lock."""
+        while self._database.record_late_dots():
+            pass
         if self._installation is not None:
             self._installation.complete()
 
@@ -369,10 +382,11 @@ class Exchange:
 
     def inventories(self, tables: Sequence[str]) -> Steps[dict[str, Inventory]]:
         """What this node has of each table. Raises as `vectors`."""
-        while self.is_installing:
-            yield BLOCKED
-        with self._database.commit_lock:
-            return {name: tombstones.inventory_of(self._database, *self._dots(name)) for name in tables}
+        while True:
+            with self._database.commit_lock:
+                if not (cost := self._cost_of_waiting()):
+                    return {name: tombstones.inventory_of(self._database, *self._dots(name)) for name in tables}
+            yield cost
 
     def plan_eviction(self, conditions: Mapping[str, Condition | None]) -> Callable[[Receipts], Steps[Counts]]:
         """Bind conditions to the present tables, and return the function that evicts. Raises as `vectors`."""
@@ -408,7 +422,7 @@ class Exchange:
             with self._database.commit_lock:
                 if len(dots.items()) == store.count() and not (self.is_installing or store.dropped):
                     dots.swept = dict(dots.vector)  # the next sweep need not read the present rows
-        return len(dots.items()) - store.count()
+        return max(len(dots.items()) - store.count(), 0)
 
     def forget_tombstones(self, table: str, members: Iterable[Mapping[int, int]]) -> Steps[int]:
         """Drop the tombstones that the vectors of *all* members, this node's among them, cover; how many.

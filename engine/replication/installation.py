@@ -36,6 +36,7 @@ VERSION_GAP: Final = 1 << 34
 _ROWS_PER_SCALE: Final = 400_000
 """Each piece copies the block lists of the indexes. Pieces grow with the table, so that the cost per row stays level."""
 _MAX_SCALE: Final = 30
+_MOST_STAGINGS: Final = 2
 
 
 class Installation:
@@ -102,9 +103,8 @@ class Installation:
                 _assign_dots(one, list(dots), list(dots.values()), new_dots)
                 yield self._pending.advance(len(dots)) if one.store.is_on_disk else len(dots)
         # A commit between the steps may fill an empty table, which then needs another kind of batch.
-        while cost := next(steps := itertools.chain(*map(Incoming.stage, self._on_disk)), 0):
-            yield cost
-            yield from steps
+        for _ in range(_MOST_STAGINGS):
+            yield from self._pending.stage()
         self._publish()
 
     def _install_in_memory(self, one: Incoming) -> Steps[None]:

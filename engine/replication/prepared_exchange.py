@@ -125,12 +125,6 @@ class Incoming:
             return self.spilled.dots(piece_rows())
         return (dict(zip(keys, self.dots_of(keys), strict=True)) for keys in pieces(self.rows))
 
-    def stage(self) -> Steps[None]:
-        """Prepare spilled rows for the table as it is now. There is no step if that has been done."""
-        if self.spilled is not None and self.store.is_on_disk:
-            for rows in stage(self.store, self.spilled.writes, self.store.secondary_indexes(), {}):
-                yield max(rows, piece_rows())
-
     def spill(self, disk: Disk) -> Steps[None]:
         """Move the changes to disk."""
         spilled = SpilledChanges(disk, self.store)
@@ -260,6 +254,15 @@ class PreparedExchange:
         """Move a table's changes to disk. Further reservations and the maps of checks go there too."""
         self.disk = disk
         return incoming.spill(disk)
+
+    def stage(self) -> Steps[None]:
+        """Prepare the spilled rows for their tables as they are now. There is no step if that has been done."""
+        for one in self.live():
+            if one.spilled is not None and one.store.is_on_disk and (count := len(one.writes)):
+                before, steps = self.progress, stage(one.store, one.spilled.writes, one.store.secondary_indexes(), {})
+                for done in itertools.accumulate(steps):
+                    self.progress = Progress(before.phase, before.done + min(done, count), before.done + count)
+                    yield piece_rows()
 
     def new_map(self) -> ScratchMap:
         """Return a map that can take an entry for each incoming row."""

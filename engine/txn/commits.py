@@ -18,6 +18,7 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Waivers
 from exdbsql.engine.txn.index_keys import CostlyKeys
+from exdbsql.engine.txn.large.early_checks import reserved_ahead
 from exdbsql.engine.txn.moved_rows import MovingWrites
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.rebuilds import RowChange, moved_writes
@@ -207,14 +208,19 @@ def check_references(
         ConflictError, IntegrityError: as `check_commit`.
     """
     referencing = (
-        store for store, _ in changes for one in links.outgoing.get(store, ()) if one.parent.reserved or one.tree
+        store
+        for store, _ in changes
+        for one in links.outgoing.get(store, ())
+        for end in one.parent_stores
+        if end.reserved
     )
     for store, key in relied_on(links, changes) if next(referencing, None) is not None else ():
         if store.reserved.key_taken(key, holder):
             raise constraints.pending_conflict(store, constraints.key_text(store, key))
     for store, writes in changes:
-        for key in writes if store.reserved.relied or store.reserved.spilled else ():
-            if store.reserved.is_relied_on(key, holder):
+        relied = store.reserved.relied
+        for key in writes if store.reserved.spilled or len(writes) < len(relied) else relied:
+            if store.reserved.is_relied_on(key, holder) and key in writes:
                 raise constraints.pending_conflict(store, constraints.key_text(store, key))
     violation = reference_violation(links, changes, snapshot, waivers, runs_again=runs_again)
     if violation is not None:
@@ -287,11 +293,16 @@ def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[Ta
     stores = [store for store, _ in changes]
     stores += [end for store, _ in changes for one in links.outgoing.get(store, ()) for end in one.parent_stores]
     try:
+        ready = {store: found for store, writes in changes if (found := reserved_ahead(store, writes))}
+        for found in ready.values():
+            for one in found.keys() & stores:
+                one.reserved.spilled[holder] = found[one]
         for store, writes in changes:
             if type(writes) is SpilledWrites:
                 for one in stores:
                     if not one.exclusions:  # their check lists the reserved values
                         one.reserved.spill(holder, writes if one is store else None, writes.disk)
+        changes = [change for change in changes if change[0] not in ready]
         for store, key in relied_on(links, changes) if links else ():
             store.reserved.rely(holder, key)
         for store, writes in changes:

@@ -7,7 +7,7 @@ Three checks preserve constraint integrity (R1) under any interleaving:
 - For replicated tables, on every node, against the state at the transaction's log position.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any, Final, NoReturn
 
 from exdbsql.engine.disk.errors import DiskError
@@ -364,13 +364,21 @@ def claimed_values(store: TableStore, rows: Collection[Row]) -> list[tuple[str, 
     ]
 
 
+def _near_reservations(store: TableStore, writes: SpilledWrites) -> Iterator[Mapping[Key, Row | None]]:
+    """Yield the writes that have a key or a unique value which is reserved in memory."""
+    yield from (writes.held([key]) for key in store.reserved.keys)
+    for name, value in store.reserved.values:
+        yield from (writes.held(writes.keys_with(one, value, 1)) for one in store.unique_indexes if one.name == name)
+
+
 def check_reservations(store: TableStore, writes: Mapping[Key, Row | None], holder: object) -> None:
     """Raise ConflictError if `writes` touch what another prepared commit has reserved."""
     reserved = store.reserved
     if not reserved:
         return
     if type(writes) is SpilledWrites:
-        for batch in writes.batches():
+        is_fewer = len(reserved.keys) < len(writes) and not (reserved.spilled or store.exclusions)
+        for batch in _near_reservations(store, writes) if is_fewer else writes.batches():
             check_reservations(store, batch, holder)
         return
     for key in writes:

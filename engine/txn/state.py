@@ -39,6 +39,7 @@ from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.idle_snapshots import IdleSnapshots
 from exdbsql.engine.txn.interruption import finish_publication
+from exdbsql.engine.txn.large.late_dots import LateDots
 from exdbsql.engine.txn.large.publication import must_move
 from exdbsql.engine.txn.moved_rows import record_moves
 from exdbsql.engine.txn.read_set import ReadSet
@@ -165,6 +166,7 @@ class EngineState:
         self.in_cluster = self.sends_keys = False
         self.installing: frozenset[TableStore] = frozenset()
         self.advance_installation: Callable[[], object] = lambda: None
+        self.late_dots = LateDots()
         self.state_replaced_at = 0
         self.is_debug = debug
         self.prune_wanted = False
@@ -309,7 +311,7 @@ class EngineState:
             if dots:
                 for store, made in dots:
                     if store.distributed is not None:
-                        store.distributed.record(made)
+                        self.late_dots.record(store.distributed, made)
             self.head = (version, position)
         except BaseException as problem:
             if is_written or self.redo is None:
@@ -337,6 +339,11 @@ class EngineState:
                 store.check()
         if self.unpruned:
             self._prune_if_worthwhile()
+
+    def record_late_dots(self) -> int:
+        """Take a step of `LateDots` under the commit lock, and return its cost."""
+        with halting(self, DiskError):
+            return self.late_dots.step()
 
     def check_memory(self, overlays: Iterable[Overlay], bound: int) -> None:
         """Raise OperationalError 53200 if these writes, at most `bound` bytes, would pass the limit."""

@@ -18,6 +18,7 @@ import logging
 import pathlib
 import secrets
 from collections.abc import Callable
+from contextlib import ExitStack
 from functools import partial
 from math import inf
 from time import monotonic
@@ -43,6 +44,7 @@ from exdbsql.common.notifications import Sent
 from exdbsql.engine.compat.level_3 import level_4_forms
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.index_problems import review_tables
+from exdbsql.engine.ddl.rehearsal import large_commit, rehearse_transaction
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.disk_faults import needs_room
 from exdbsql.engine.txn.large.publication import run_cancellable, spill_for_commit
@@ -453,6 +455,7 @@ class Replication:
             transaction.commit()
             return
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
+        large: ExitStack | None = None
         try:
             self.require_quorum()
             if locks is not None and locks.epoch is not None and self.node.feature_level < LOCK_EPOCHS:
@@ -461,6 +464,9 @@ class Replication:
                 self._activate_features(transaction)
             if self._engine.disk.is_open:
                 spill_for_commit(transaction)
+            if transaction.has_spilled:
+                large = ExitStack()
+                logged = large.enter_context(large_commit(self._engine, transaction))
             is_spilled = transaction.has_spilled and bool((rows := OutgoingRows(transaction)).tables)
             if self.storage is not None:
                 self._require_room(transaction, rows.estimated_size() if is_spilled else 0)
@@ -469,6 +475,9 @@ class Replication:
             else:
                 if is_spilled:
                     ahead = self._load_spilled(transaction, rows, ahead)
+                elif large is not None:
+                    work = partial(rehearse_transaction, self._engine, transaction, transaction.rehearsal())
+                    run_cancellable(transaction, work)
                 prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
                 command = self._command_of(token, prepared, transaction, ahead)
             if len(command) > large_rows.ROW_LIMIT:
@@ -481,6 +490,8 @@ class Replication:
                 prepared.stored_reads = reads_to_wire(prepared.local_reads)
             if self.storage is not None and prepared.needs_record:
                 self.storage.keep_prepared(token, prepared)
+                if large is not None and (redo := self._engine.redo) is not None:  # for the record of the outcome
+                    logged.enter_context(redo.parts_ahead(prepared.kept_changes, self._engine.commit_lock))
                 command = with_local_writes(self._take_place(token), token, command)
             if len(command) > ENTRY_BYTES and self._may_stage(len(command) > COMMAND_LIMIT):
                 command = self._stages.shorten(token, command)
@@ -489,12 +500,14 @@ class Replication:
             self._settle(token, committed=False)
             if self.log.early is not None:
                 self.log.early.drop(ahead)
+            if large is not None:
+                large.close()
             raise
         try:
             outcome = self._submit(command, token, locks)
         finally:
-            if is_spilled:
-                transaction.own_builds().close()
+            if large is not None:
+                large.close()
         if outcome is not None and isinstance(outcome, Error):
             self._settle(token, committed=False)
             if self.log.early is not None:  # an entry that has lost its locks does not reach its parts
@@ -559,7 +572,6 @@ class Replication:
             self._stages.send_rows(token, transaction, rows)
             rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix), rows.stage)
 
-        transaction.own_builds().on_close += [writes.forget_proofs for writes in rows.tables.values()]
         run_cancellable(transaction, send_and_rehearse)
         prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
         return prepared, staged_command(token, prepared, transaction.builds, rows)

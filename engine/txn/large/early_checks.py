@@ -8,7 +8,8 @@ only the commit reports errors, and a proof changes no outcome (R2).
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import nullcontext
 from functools import partial
-from itertools import islice
+from itertools import groupby, islice, repeat
+from operator import itemgetter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.engine.builds.builder import Rehearsal
@@ -16,12 +17,14 @@ from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.reservations import SpilledReservations
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.foreign_key_checks import subject_of, violation_of
+from exdbsql.engine.txn.foreign_key_checks import relied_on, subject_of, violation_of
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Waivers
 from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.model.table import REPLICATED
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
@@ -40,18 +43,20 @@ class Known(NamedTuple):
         version: the tables that its DDL replaces have been copied up to this version.
         snapshot: that of the transaction, on its origin.
         passed_at: the version against which its statements have checked all constraints, or -1.
+        reserves: whether its node-local writes will wait for an outcome.
     """
 
     waivers: Waivers
     version: int
     snapshot: int | None = None
     passed_at: int = -1
+    reserves: bool = False
 
 
 class Check(NamedTuple):
     """One check of some writes, which reads `tables`. It is known to pass for the version `passed_at`.
 
-    If it `scans` a table on disk for each batch, `accepts` runs without the commit lock.
+    If it `scans` a table on disk for each batch, `accepts` runs without the commit lock. It may fill `reserved`.
     """
 
     subject: Hashable
@@ -60,6 +65,7 @@ class Check(NamedTuple):
     tolerates: Tolerates
     passed_at: int = -1
     scans: bool = False
+    reserved: Mapping[TableStore, SpilledReservations] = {}
 
 
 class Proof:
@@ -73,7 +79,7 @@ class Proof:
         self._originals = [old for table, old in committed.items() if old is not None and old is not table]
         self._journals = {table: table._new_journal() for table, old in committed.items() if old is table}
         self._version, self._tolerates, self._is_void = version, check.tolerates, False
-        self._definitions = self._present_definitions()
+        self._definitions, self.reserved = self._present_definitions(), check.reserved
 
     def _present_definitions(self) -> list[object]:
         return [one.dropped or (one.definition, one.checked_indexes) for one in (*self._originals, *self._journals)]
@@ -86,6 +92,7 @@ class Proof:
     def close(self) -> None:
         """Stop following the tables."""
         self._is_void, self._journals, self._originals, self._tolerates = True, {}, [], lambda *_: False
+        self.reserved = {}
 
     def holds(self, writes: SpilledWrites, most: int | None = None) -> bool:
         """Whether the check still passes, as far as the next `most` changed keys of each table show."""
@@ -145,6 +152,7 @@ def check_ahead(
     """Prove what can be proven of the spilled writes among `written`."""
     proofs = _Proofs(database, known.version)
     rehearsal.follow_others = proofs.catch_up
+    reserved: dict[TableStore, SpilledReservations] = {}
     for store, writes in written.items():
         if type(writes) is SpilledWrites:
             subject, checks = f"checking rows of table {store.name}", []
@@ -154,6 +162,9 @@ def check_ahead(
                 if index.unique or isinstance(index, ExclusionIndex):
                     rehearsal.run(subject, len(writes), writes.build_entries(index))
                 checks.append(_index_check(store, index, writes, known.passed_at))
+            if known.reserves and store.kind is not REPLICATED:
+                writes.proofs.pop(store, None)  # All tables must share `reserved`.
+                checks += _reservation_checks(links, store, written, known.waivers, reserved)
             for check in *checks, *_reference_checks(links, store, written, known.waivers, known.passed_at):
                 rehearsal.run(subject, len(writes), proofs.prove(writes, check))
 
@@ -197,9 +208,42 @@ def _reference_checks(
     assert isinstance(writes, SpilledWrites)
     for one in dict.fromkeys((*links.outgoing.get(store, ()), *links.incoming.get(store, ()))):
         side = _Side(one, store, SpilledMap(writes.disk))
-        scans = one.parent is store and not (one.children or one.by_prefix or one.by_part) and one.child.is_on_disk
         accepts = partial(side.accepts, written, waivers)
-        yield Check(subject_of(one), (one.child, *one.parent_stores), accepts, side.tolerates, passed_at, scans)
+        yield Check(subject_of(one), (one.child, *one.parent_stores), accepts, side.tolerates, passed_at, side.scans)
+
+
+def _reservation_checks(
+    links: ForeignKeyGraph,
+    store: TableStore,
+    written: Mapping[TableStore, Writes],
+    waivers: Waivers,
+    reserved: dict[TableStore, SpilledReservations],
+) -> Iterator[Check]:
+    """`reserved` has the unique values of the spilled writes to `store`, and the rows that they reference."""
+    writes, references = written[store], links.outgoing.get(store, ())
+    assert isinstance(writes, SpilledWrites)
+    sides = [_Side(one, store, SpilledMap(writes.disk)) for one in references]
+    tables = [store, *(parent for one in references for parent in one.parent_stores)]
+
+    def accepts(batch: Writes) -> bool:
+        claims = constraints.claimed_values(store, list(filter(None, batch.values())))
+        reserved[store].values.update(zip(claims, repeat(None)))
+        for parent, found in groupby(relied_on(links, [(store, batch)]), itemgetter(0)):
+            reserved[parent].relied.update((key, key) for _, key in found)
+        return all(side.accepts(written, waivers, batch) for side in sides)
+
+    if not (any(table.exclusions for table in tables) or any(side.scans for side in sides)):
+        reserved.update({table: SpilledReservations(writes.disk) for table in tables if table not in reserved})
+        yield Check(
+            store, tables, accepts, lambda *change: all(side.tolerates(*change) for side in sides), reserved=reserved
+        )
+
+
+def reserved_ahead(store: TableStore, writes: Writes) -> Mapping[TableStore, SpilledReservations]:
+    """Return by table the reservations that were collected for some writes, if they are still right."""
+    if type(writes) is SpilledWrites and isinstance(proof := writes.proofs.get(store), Proof) and proof.holds(writes):
+        return proof.reserved
+    return {}
 
 
 class _Side:
@@ -209,6 +253,8 @@ class _Side:
         self._reference, self._referenced, self._store = reference, referenced, store
         self._has_children = reference.child is store and reference.whole is None
         self._knows_values = False
+        is_indexed = reference.children or reference.by_prefix or reference.by_part
+        self.scans = reference.parent is store and not is_indexed and reference.child.is_on_disk
 
     def accepts(self, written: Mapping[TableStore, Writes], waivers: Waivers, batch: Writes) -> bool:
         reference, self._knows_values = self._reference, True

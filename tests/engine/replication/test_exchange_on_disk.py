@@ -10,6 +10,7 @@ import pytest
 
 import exdbsql
 from exdbsql.cluster.exchange import frames
+from exdbsql.engine.ddl.rehearsal import rehearse_transaction
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.durability.replay import Replay
@@ -24,6 +25,8 @@ from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import installation, pieces
 from exdbsql.engine.replication.key_ranges import KeyRanges
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.large.spilling import spill_table
 from exdbsql.schema.base.shipment import Phase
 from exdbsql.schema.base.steps import run_steps
 
@@ -177,6 +180,33 @@ def test_spilled_reservations_refuse_commits(start, sql):
         target.run("COMMIT")
     run_steps(target.exchange.finish("op", False))
     target.run(sql.split(";")[-1])
+
+
+def rehearsed_for_the_log(node):
+    """Return a transaction whose many rows reference row 0."""
+    node.load(-1, 0)
+    node.engine.in_cluster = node.engine.sends_keys = True
+    transaction = node.engine.begin()
+    transaction.write(node.store, {n: (n, n, 0, "") for n in range(1, 100)})
+    spill_table(transaction, node.store)
+    rehearse_transaction(node.engine, transaction, transaction.rehearsal())
+    return transaction
+
+
+@pytest.mark.parametrize("is_first", [False, True])
+@pytest.mark.parametrize("writes", [{99: (99, None, None, "")}, {500: (500, 99, None, "")}, {0: (0, 0, 0, "new")}])
+def test_reservations_that_were_collected_ahead_exclude_others(start, monkeypatch, writes, is_first):
+    node = start()
+    node.run("CREATE INDEX ON t (up)")
+    large, small = rehearsed_for_the_log(node), node.engine.begin()
+    node.run("UPDATE t SET body = 'other' WHERE id = -1")
+    small.write(node.store, writes)
+    with monkeypatch.context() as patches:
+        if is_first:
+            patches.delattr(constraints, "claimed_values")
+        node.engine.prepare_commit(large if is_first else small)
+    with pytest.raises(exdbsql.ConflictError, match="outcome is not known"):
+        node.engine.prepare_commit(small if is_first else large)
 
 
 def test_spilled_rows_survive_ddl_and_the_records_of_a_checkpoint(start):

@@ -110,6 +110,8 @@ class DotLedger:
                 for key in keys
             ]
             publish(changes, position, dots, *redo, **more)
+            while engine.record_late_dots():
+                pass
             for store, key, former, was_there in before:
                 dot = _dots_of(store)[0].get(key)
                 if was_there or (dot != former and dot is not None):  # else it came and went within the transaction
