@@ -30,7 +30,10 @@ class SpilledEntries:
         inputs: the positions of the columns on which an entry depends.
         failed_row: a row for which an expression has failed, or None. It may have been replaced since.
         is_distinct: `has_repeats` has found none, and nothing was added since.
+        built_at: `SpilledWrites.changes` when the entries were built from the rows.
     """
+
+    built_at = -1
 
     def __init__(self, index: Index, space: KeySpace, failed_row: Row | None = None) -> None:
         self.index, self.space, self.failed_row = index, space, failed_row

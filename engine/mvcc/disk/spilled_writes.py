@@ -183,8 +183,10 @@ class SpilledWrites(LargeWrites):
 
     def build_entries(self, index: Index) -> Steps[None]:
         """Build the entries if they are missing, or if their `failed_row` may be outdated."""
-        if (former := self._kept_entries(index)) is None or former.failed_row is not None:
+        former = self._kept_entries(index)
+        if former is None or (former.failed_row is not None and former.built_at != self.changes):
             entries = SpilledEntries(index, self.disk.new_space())
+            entries.built_at = self.changes
             for stored_keys, datas in self.rows.batches() if self.row_count else ():
                 entries.space.write(entries.of(stored_keys, self.decode(datas, frozenset(entries.inputs))))
                 yield len(stored_keys)
