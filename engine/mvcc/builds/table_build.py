@@ -9,7 +9,7 @@ from exdbsql.engine.mvcc.builds.slices import time_slices
 from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.journal import Journal, Journals
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
+from exdbsql.schema.base.gc_untracking import untrack, untrack_each, untrack_nested
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
@@ -134,6 +134,7 @@ class TableBuild(RowsBuild):
             untrack_each(added.values())
             self._journals.note(added)
             rows.update(added)
+            untrack(rows)
             self.size += self._size(added)
             yield part.stop - part.start
 
