@@ -47,6 +47,10 @@ class LargeWrites(BatchedMapping[Row | None], MutableMapping[Key, Row | None]):
         """Return the rows that have one of some distinct values in a secondary index."""
 
     @abstractmethod
+    def between(self, index: Index, start: bytes, stop: bytes, reverse: bool, count: int) -> Iterator[Any]:
+        """Yield the entries of a range, each with its key and its row. About `count` are read at first."""
+
+    @abstractmethod
     def index_range(self, index: Index, near: Bound, far: Bound, reverse: bool, size: int) -> Iterator[tuple[Key, Row]]:
         """Yield the keys and rows of the first `size` distinct entries from `near` towards `far`."""
 

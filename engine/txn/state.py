@@ -157,7 +157,9 @@ class EngineState:
         self.allowed_growth: int | None = None
         self.supervisor = Supervisor()
         self.placement = Placement(self, settings)
-        self.disk = Disk(memory_bytes=self.placement.settings.cache_bytes(memory_limit), supervisor=self.supervisor)
+        self.disk: Disk = Disk(
+            memory_bytes=self.placement.settings.cache_bytes(memory_limit), supervisor=self.supervisor
+        )
         self.disk.is_committing = self.commit_lock.locked
         self.disk.damaged_files.subject_of = partial(subject_of, ref(self))
         self._old_snapshots = OldSnapshots(self.disk, self.snapshots)

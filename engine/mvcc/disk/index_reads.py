@@ -78,7 +78,10 @@ def seek(
     parts = _committed(store, view, index, bounds_of(index, value), False, FIRST_BATCH, columns, with_keys)
     own: list[Any] = []
     if overlay is not None:
-        writes = overlay.writes
+        if not isinstance(writes := overlay.writes, dict):
+            rest = map(_item if with_keys else _row, writes.between(index, *bounds_of(index, value), False, _FEW_OWN))
+            found = _joined(parts, with_keys, own := [*islice(rest, _FEW_OWN)])
+            return found if len(own) < _FEW_OWN else chain(found, rest)
         own = [(key, writes[key]) if with_keys else writes[key] for key in overlay.own_keys(index, value)]
     return _joined(parts, with_keys, own)
 
@@ -96,8 +99,10 @@ def read_columns(
     """See `Shortcuts.read_columns`. It declines if the range has many own rows."""
     bounds = encode_bounds(index, far, near) if reverse else encode_bounds(index, near, far)
     overlay = view.by_table.get(store.table)
+    if overlay is not None and overlay.is_spilled:
+        return None
     own = [] if overlay is None else list(islice(_own(overlay, index, near, far, reverse, _FEW_OWN), _FEW_OWN))
-    if len(own) == _FEW_OWN or (overlay is not None and overlay.is_spilled):
+    if len(own) == _FEW_OWN:
         return None
     parts = _committed(store, view, index, bounds, reverse, FIRST_BATCH, columns, with_keys)
     if not own:
@@ -133,14 +138,21 @@ def read_range(
     """See `Storage.read_range`. A batch may end among the committed rows of one value."""
     bounds = encode_bounds(index, far, near) if reverse else encode_bounds(index, near, far)
     found: list[_Found] = []
-    for entries, keys, rows, _ in _committed(store, view, index, bounds, reverse, size):
+    own: list[_Found] = []
+    if (overlay := view.by_table.get(store.table)) is not None and not isinstance(overlay.writes, dict):
+        own = [*islice(overlay.writes.between(index, *bounds, reverse, size), size)]
+    elif overlay is not None:
+        own = [one for one in _own(overlay, index, near, far, reverse, size + 1) if bounds[0] <= one[0] < bounds[1]]
+        own.sort(key=_position, reverse=reverse)
+    for entries, keys, rows, reached in _committed(store, view, index, bounds, reverse, size):
         found += zip(entries, keys, rows, strict=True)
         if len(found) >= size:
             del found[size:]
             break
-    if (overlay := view.by_table.get(store.table)) is not None:
-        own = _own(overlay, index, near, far, reverse, size + 1)
-        found += [one for one in own if bounds[0] <= one[0] < bounds[1]]
+        if len(own) >= size and reached and (reached <= own[size - 1][0]) is reverse:
+            break  # Own rows fill the batch. Otherwise each batch would pass all the rows that they replace.
+    if own:
+        found += own
         found.sort(key=_position, reverse=reverse)
         found[size:] = [one for one in found[size:] if one[0] == found[size - 1][0]]
     rest = None
@@ -192,7 +204,8 @@ def _unwritten(
     for entries, keys, rows, rest in stretches(
         store._contents.at(snapshot), index, snapshot, bounds, size, reverse, columns
     ):
-        kept = [key not in overlay.writes for key in keys]
+        written = overlay.writes if isinstance(overlay.writes, dict) else overlay.writes.held(keys)
+        kept = [key not in written for key in keys]
         is_at_start = is_at_start and not any(kept)
         if is_at_start and rest is not None:
             skips[origin] = (bounds[0], rest) if reverse else (rest, bounds[1])

@@ -198,7 +198,7 @@ class SpilledWrites(LargeWrites):
         if value is OUTSIDE:
             return []
         start = encode_value(index, value)
-        return [key for key, _ in islice(self._between(index, start, start + END, False, limit or BATCH_KEYS), limit)]
+        return [key for _, key, _ in islice(self.between(index, start, start + END, False, limit or BATCH_KEYS), limit)]
 
     def rows_with(self, index: Index, values: Collection[Any]) -> dict[Key, Row]:
         return self.by_key(
@@ -210,19 +210,20 @@ class SpilledWrites(LargeWrites):
             index, *[bound and (bound[0], bound[1]) for bound in (near, far)[:: -1 if reverse else 1]]
         )
         previous: object = [OUTSIDE]
-        for item in self._between(index, *bounds, reverse, size + 1):
-            if (value := [index.value_of(item[1])]) != previous:
+        for _, key, row in self.between(index, *bounds, reverse, size + 1):
+            if (value := [index.value_of(row)]) != previous:
                 previous, size = value, size - 1
             if size < 0:
                 return
-            yield item
+            yield key, row
 
-    def _between(self, index: Index, start: bytes, stop: bytes, reverse: bool, count: int) -> Iterator[Item]:
+    def between(self, index: Index, start: bytes, stop: bytes, reverse: bool, count: int) -> Iterator[Any]:
         space = self.rows if index.is_primary else self.entries(index).space
         most = min(BATCH_KEYS, PART_BYTES * self.row_count // (self.size + 1) + 1)
         while (batch := space.read(start, stop, reverse, min(count, most)))[0]:
             positions, values = batch
-            yield from self.by_key(values if index.is_primary else self.rows.get_many(values)).items()
+            rows = self.by_key(values if index.is_primary else self.rows.get_many(values))
+            yield from zip(positions, rows, rows.values(), strict=True)
             start, stop = (start, positions[-1]) if reverse else (positions[-1] + b"\0", stop)
             count *= 2
 

@@ -9,6 +9,7 @@ import pytest
 import tiny_batches
 
 import exdbsql
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.large import spilling
 
@@ -69,6 +70,10 @@ CHANGES = {
     "partitions": (PARTITIONS, "UPDATE t SET n = n + 1"),
     "migration": ("", "ALTER TABLE t ADD x int;\nUPDATE t SET x = id;\nDELETE FROM t WHERE x % 3 = 0"),
     "savepoint": ("", "UPDATE t SET n = 1;\nSAVEPOINT a;\nDELETE FROM t;\nROLLBACK TO a"),
+    "own value": (
+        "CREATE INDEX ON t (n)",
+        "UPDATE t SET n = 9;\nUPDATE t SET n = 8 WHERE n = 9;\nDELETE FROM t WHERE n > 7",
+    ),
     "for update": ("", "SELECT * FROM t FOR UPDATE"),
 }
 BORDER_CASES = {
@@ -151,6 +156,17 @@ def test_memory_does_not_grow_with_the_rows(connect, monkeypatch, name):
         finally:
             tracemalloc.stop()
     assert peaks[2] - peaks[1] < 6000 * 50
+
+
+@pytest.mark.parametrize("order", ["id", "u DESC"])
+def test_a_range_passes_each_replaced_row_only_a_few_times(connect, monkeypatch, order):
+    run(con := connect(), f"{TABLES};\nBEGIN;\nUPDATE t SET n = 0 WHERE id <> 900", 2000)
+    counts, held = [], SpilledWrites.held
+    monkeypatch.setattr(SpilledWrites, "held", lambda writes, keys: counts.append(len(keys)) or held(writes, keys))
+    monkeypatch.setattr("exdbsql.engine.txn.index_scan.GROWTH", 1)
+    rows = con.execute(f"SELECT id FROM t WHERE n >= 0 ORDER BY {order} LIMIT 1500").fetchall()
+    assert [key for (key,) in rows] == sorted(range(1, 2001), reverse="DESC" in order)[:1500]
+    assert sum(counts) < 20_000
 
 
 def blocked(pool, connection, sql, observer):
