@@ -11,12 +11,13 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from itertools import repeat
+from typing import Final
 
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.replication.pieces import pieces, read_slices
+from exdbsql.engine.replication.pieces import piece_rows, pieces, read_slices
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
@@ -24,9 +25,27 @@ from exdbsql.engine.txn.reads import NEWEST_READS
 from exdbsql.schema.base.shipment import Phase, Progress, ScratchMap
 from exdbsql.schema.base.steps import Steps
 
+_DISK_COST: Final = 8
+"""A step has so many times fewer rows if its lookups go to disk."""
+
 
 def check_constraints(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]:
     """Raise IntegrityError for a violation, or ConflictError for something that another commit has reserved."""
+    weight = _DISK_COST if any(store.is_on_disk for store in pending.incoming) else 1
+    for rows in _check_all(pending, links):
+        yield rows * weight
+
+
+def _split(store: TableStore, rows: Sequence[Row | None]) -> Iterator[Sequence[Row | None]]:
+    size = piece_rows() // _DISK_COST + 1 if store.is_on_disk else piece_rows()
+    return (rows[at : at + size] for at in range(0, len(rows), size))
+
+
+def _row_batches(incoming: Incoming) -> Iterator[Sequence[Row | None]]:
+    return (some for _, rows in incoming.batches() for some in _split(incoming.store, rows))
+
+
+def _check_all(pending: PreparedExchange, links: ForeignKeyGraph) -> Steps[None]:
     written = {one.store: one for one in pending.live() if one.writes}
     references = dict.fromkeys(
         one for store in written for one in (*links.outgoing.get(store, ()), *links.incoming.get(store, ()))
@@ -47,7 +66,7 @@ def check_constraints(pending: PreparedExchange, links: ForeignKeyGraph) -> Step
 def _check_index(pending: PreparedExchange, index: Index, incoming: Incoming) -> Steps[None]:
     store, writes = index.store, incoming.writes
     value_of = index.stored_value_of if isinstance(index, ComputedIndex) and index.is_lenient else index.verify
-    for _, rows in incoming.batches():
+    for rows in _row_batches(incoming):
         values = list(map(value_of, filter(None, rows)))
         if index.unique:
             reserved = pending.reservations_in(store)
@@ -107,7 +126,7 @@ def _check_parents_exist(
         counts = Counter(map(read, replaced))
         tolerated.update([(value, tolerated.get(value, 0) + more) for value, more in counts.items()])
         yield count
-    for _, rows in children.batches():
+    for rows in _row_batches(children):
         relied = []
         for value, count in Counter(map(read, filter(None, rows))).items():
             if value in made or reference.is_null(value):
@@ -173,7 +192,7 @@ def _replaced(incoming: Incoming) -> Iterator[tuple[int, Sequence[Row]]]:
     store = incoming.store
     for keys in pieces(incoming.writes if store.count() else ()):
         for _, rows in read_slices(store, keys, partial(NEWEST_READS.get_each, store)):
-            yield len(rows), list(filter(None, rows))
+            yield from ((len(some), list(filter(None, some))) for some in _split(store, rows))
 
 
 def _newest(store: TableStore, keys: Iterable[Key]) -> Iterator[Row]:

@@ -51,7 +51,7 @@ class Node:
         assert not (self.exchange._pending or self.exchange._garbage or self.engine.snapshots.holders)
         for store in self.engine.tables.values():
             store.check()
-            assert not (store.reserved.keys or store.reserved.values or store.reserved.relied or store.storage._chains)
+            assert not (store.reserved.keys or store.reserved.values or store.reserved.relied or store.version_count())
             assert not store.reserved.spilled
 
 
@@ -104,11 +104,9 @@ def test_all_tables_change_in_one_step_while_others_commit(pair):
     change_much(source)
     after = list(map(source.rows, queries))
     seen, readers = [], []
-    target.con.execute("CREATE DISTRIBUTED TABLE other (id int)")
-    written = "other" if target.engine.tables["parent"].is_on_disk else "parent"  # a writer on disk would wait
     for number, _ in enumerate(target.pull(source), 1):
-        target.con.execute(f"INSERT INTO {written} (id) VALUES (?)", [-number])
-        assert target.rows(f"SELECT count(*) FROM {written} WHERE id < 0") == [(number,)]
+        target.con.execute("INSERT INTO parent (id) VALUES (?)", [-number])
+        assert target.rows("SELECT count(*) FROM parent WHERE id < 0") == [(number,)]
         seen.append([before, after].index(list(map(target.rows, queries))))
         if target.exchange.is_installing and number % 5 == 0:
             readers.append(target.connect())
@@ -159,7 +157,8 @@ def test_an_old_snapshot_cannot_use_what_invisible_rows_have_freed(pair, sql):
         source.con.execute(f"DELETE FROM {table} WHERE id = 50")
     change_much(source)
     run_until_installed(target, target.pull(source), 35)
-    with pytest.raises(exdbsql.ConflictError):
+    is_still_there = "INSERT" in sql and target.engine.tables["parent"].is_on_disk
+    with pytest.raises(exdbsql.IntegrityError if is_still_there else exdbsql.ConflictError):
         writer.commit()
     writer.close()
 

@@ -1,5 +1,6 @@
 """Exchanges between running nodes that spill on their receivers."""
 
+import traceback
 from concurrent.futures import ThreadPoolExecutor
 from itertools import count
 
@@ -7,6 +8,8 @@ import pytest
 
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.spilled_map import SpilledMap
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.disk.staged_batch import StagedBatch
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import pieces
 from exdbsql.schema.errors import OperationalError
@@ -51,3 +54,21 @@ def test_a_full_disk_fails_only_the_exchange(cluster, monkeypatch):
             with pytest.raises(OperationalError, match="the disk is full"):
                 cluster.connect(node).execute(sql)
     assert cluster.connect(0).execute("SCATTER x TO 1").rowcount == 1500
+
+
+@pytest.mark.slow
+def test_a_commit_through_the_log_reads_its_local_rows_outside_the_lock(cluster, monkeypatch):
+    callers = set()
+
+    def watched(method):
+        return lambda *of: callers.update(frame.name for frame in traceback.extract_stack()) or method(*of)
+
+    con = cluster.connect(0)
+    con.execute("ALTER CLUSTER UPGRADE")
+    con.session.engine.is_debug = False
+    for owner, name in (SpilledWrites, "batches"), (SpilledWrites, "parts"), (StagedBatch, "compare"):
+        monkeypatch.setattr(owner, name, watched(getattr(owner, name)))
+    for sql in "BEGIN", "INSERT INTO r VALUES (1)", "INSERT INTO x SELECT generate_series(1501, 3000), 0", "COMMIT":
+        con.execute(sql)
+    assert callers & {"rehearse", "_prepare", "publish"} == {"rehearse"}
+    assert con.execute("SCATTER x TO 1").rowcount == 3000
