@@ -23,7 +23,7 @@ A decision to skip one stays valid because T's knowledge only grows.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from exdbsql.engine.mvcc.conflict_log import EVICTED, MERGE, REINSERT
 from exdbsql.engine.mvcc.table import TableStore
@@ -58,6 +58,9 @@ from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
+
+_DISK_STEP_ROWS: Final = 250
+"""A conflict reads its row, which takes longer on disk."""
 
 
 class Exchanges(Protocol):
@@ -120,9 +123,12 @@ class RowMerge:
                 self._present.update((change[0], None) for change in changes)
             count = self._pending.advance(len(changes))
             self._gain_single_dots(changes)
-            if self._filter is not None:
-                changes = self._apply_filter(changes, self._filter)
-            yield max(count, self._merge(columns_of(changes)) if changes else 0)
+            size = _DISK_STEP_ROWS if self._store.is_on_disk else count + 1
+            for at in range(0, count or 1, size):
+                some = changes[at : at + size]
+                if self._filter is not None:
+                    some = self._apply_filter(some, self._filter)
+                yield max(count, self._merge(columns_of(some)) if some else 0)
             yield from self._spill_if_large()
         yield from self._target.add_dots()
         if self._present is not None:
