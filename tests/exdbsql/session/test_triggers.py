@@ -214,6 +214,7 @@ def test_a_deferred_trigger_obeys_the_statement_timeout(con):
     assert con.execute("SELECT * FROM t").fetchall() == []
 
 
+@pytest.mark.memory_store
 def test_deferred_events_count_towards_the_memory_limit():
     with Database("limited", Engine(Dictionary(), memory_limit=1_000_000)).connect() as con:
         opened(con, *SCHEMA, "INSERT INTO t SELECT generate_series(1, 500), 0")
