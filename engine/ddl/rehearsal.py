@@ -11,6 +11,7 @@ from exdbsql.engine.ddl.definitions import SchemaChange
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.ddl.stores import altered_store, has_new_index_keys, indexes_for, new_store
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.disk.staged_batch import Target, stage
 from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
@@ -20,7 +21,7 @@ from exdbsql.engine.txn.commits import Changes, changes_of
 from exdbsql.engine.txn.foreign_keys import NO_LINKS
 from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
 from exdbsql.engine.txn.large.early_checks import Known, check_ahead
-from exdbsql.engine.txn.large.publication import move_tables, run_cancellable, stage_writes
+from exdbsql.engine.txn.large.publication import move_tables, run_cancellable
 from exdbsql.engine.txn.rebuilds import unique_definitions
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.state import EngineState
@@ -111,10 +112,12 @@ def rehearse(
 
 
 def _stage_all(tables: SchemaChange, changes: Mapping[TableStore, Writes], rehearsal: Rehearsal) -> None:
-    for store, writes in changes.items():
-        if type(writes) is SpilledWrites:
-            kept = tables.indexes.get(store, {}).values()
-            stage_writes(store, writes, dict.fromkeys((*store.secondary_indexes(), *kept)), rehearsal)
+    targets = [
+        Target(store, writes, dict.fromkeys((*store.secondary_indexes(), *tables.indexes.get(store, {}).values())))
+        for store, writes in changes.items()
+        if type(writes) is SpilledWrites
+    ]
+    rehearsal.run("staging rows", sum(len(one.writes) for one in targets), stage(targets, rehearsal.built))
 
 
 def _known_of(database: EngineState, transaction: Transaction) -> Known:

@@ -43,6 +43,8 @@ _INDEX_RESTART_KEYS: Final = 16
 """So many keys of a block index share their prefix. The index of a file is in memory while the file is written."""
 _FILE_BYTES: Final = 32 << 20
 _OPEN_FILES: Final = 400
+_UNCOMPACTED_FILES: Final = 100
+"""More files in level 0 delay writes. The default is too low for the long compaction after a large ingestion."""
 _BLOOM_BITS: Final = 10
 _VIEW_BYTES: Final = 1 << 20
 _BUFFERS: Final = 2
@@ -109,6 +111,8 @@ def _options(memory_bytes: int, base: "rocksdict.Options | None" = None) -> "roc
     options.set_write_buffer_size(buffer_bytes(memory_bytes))
     options.set_max_write_buffer_number(1_000_000)  # `Rocks._limit_buffers` has the limit.
     options.set_target_file_size_base(_FILE_BYTES)
+    options.set_level_zero_slowdown_writes_trigger(_UNCOMPACTED_FILES)
+    options.set_level_zero_stop_writes_trigger(2 * _UNCOMPACTED_FILES)
     options.set_max_open_files(_OPEN_FILES)
     options.set_skip_stats_update_on_db_open(True)
     options.set_avoid_unnecessary_blocking_io(True)

@@ -121,9 +121,7 @@ class Installation:
     def _publish(self) -> None:
         database = self._database
         database.recent.note(self._version, self._pending.changes())
-        for one in self._on_disk:
-            assert one.spilled is not None
-            apply_spilled(one.store, self._version, one.spilled.writes)
+        apply_spilled([(one.store, one.writes) for one in self._on_disk], self._version)
         for one in self._tables:
             take_in(one.store.distributed, one.final_knowledge(), one.floor, (), one.conflicts)
             if one.store in self.garbage:

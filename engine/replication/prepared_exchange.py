@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.disk.staged_batch import stage
+from exdbsql.engine.mvcc.disk.staged_batch import Target, stage
 from exdbsql.engine.mvcc.dot_aliases import DotAliases
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.reservations import Reservations
@@ -257,12 +257,15 @@ class PreparedExchange:
 
     def stage(self) -> Steps[None]:
         """Prepare the spilled rows for their tables as they are now. There is no step if that has been done."""
-        for one in self.live():
-            if one.spilled is not None and one.store.is_on_disk and (count := len(one.writes)):
-                before, steps = self.progress, stage(one.store, one.spilled.writes, one.store.secondary_indexes(), {})
-                for done in itertools.accumulate(steps):
-                    self.progress = Progress(before.phase, before.done + min(done, count), before.done + count)
-                    yield piece_rows()
+        targets = [
+            Target(one.store, one.spilled.writes, one.store.secondary_indexes())
+            for one in self.live()
+            if one.spilled is not None and one.store.is_on_disk and one.writes
+        ]
+        before, count = self.progress, sum(len(one.writes) for one in targets)
+        for done in itertools.accumulate(stage(targets, {})):
+            self.progress = Progress(before.phase, before.done + min(done, count), before.done + count)
+            yield piece_rows()
 
     def new_map(self) -> ScratchMap:
         """Return a map that can take an entry for each incoming row."""

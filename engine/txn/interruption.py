@@ -50,10 +50,9 @@ def _finish(
         store.changed_at = version
     for store, writes in changes:
         database.unpruned[store] = None
-        if type(writes) is SpilledWrites:
-            apply_spilled(store, version, writes, is_repeated=True)
-        else:
-            store.storage.apply_again(version, writes)
+        if type(writes) is not SpilledWrites or not store.is_on_disk:
+            store.storage.apply_again(version, dict(writes.items()))
+    apply_spilled(changes, version)
     for store, made in dots:
         if store.distributed is not None:
             store.distributed.rebuild(made)

@@ -280,7 +280,7 @@ class EngineState:
         """
         if self.failure is not None:
             raise self.failure.again()
-        placement = self.placement
+        placement, has_spilled = self.placement, False
         for store, writes in changes:
             placement.rows_until_review -= len(writes)
             if type(writes) is SpilledWrites and must_move(self, store, writes):
@@ -305,11 +305,15 @@ class EngineState:
                     if origins := getattr(writes, "origins", None):
                         record_moves(store, version, origins)
                     if type(writes) is SpilledWrites:
-                        self.memory_used += apply_spilled(store, version, writes)
-                        continue
+                        if store.is_on_disk:
+                            has_spilled = True
+                            continue
+                        writes = dict(writes.items())
                 apply = store.apply
                 if growth := apply(store, version, writes):
                     self.memory_used += growth
+            if has_spilled:
+                apply_spilled(changes, version)
             if dots:
                 for store, made in dots:
                     if store.distributed is not None:

@@ -72,13 +72,13 @@ class SpilledWrites(LargeWrites):
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject.
-        application: applies the writes, once their commit has begun to do so.
+        begin: the first step of their application, once their commit has decided on it.
     """
 
     codec: RowCodec
     origins: dict[Key, Key | None] | None = None
     staged: object = None
-    application: Callable[[], None] | None = None
+    begin: Callable[[], object] | None = None
 
     def __init__(self, disk: Disk, store: TableStore | None = None, is_empty: bool = True) -> None:
         self.disk, self.rows, self.deleted = disk, disk.new_space(), disk.new_space()

@@ -9,10 +9,10 @@ that finds no fitting batch stages one itself, so no outcome depends on work tha
 """
 
 import heapq
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import chain, compress
-from typing import Final
+from typing import Final, NamedTuple
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.rocks import BATCH_BYTES
@@ -24,8 +24,9 @@ from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.layouts import FIRST_TAG
 from exdbsql.engine.mvcc.disk.spilled_entries import SpilledEntries
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.store import DiskStore
+from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.storage import Writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.base.steps import Steps
@@ -38,38 +39,74 @@ _JOURNALED_BYTES: Final = 8 << 20
 _Pairs = list[tuple[bytes, bytes | None]]
 
 
-def stage(
-    table: TableStore, writes: SpilledWrites, indexes: Sequence[Index], built: Mapping[Index, Build]
-) -> Steps[None]:
-    """Prepare `apply_spilled` without a lock. `indexes` are the table's at the commit. New ones have been `built`."""
-    if _hands_over(table, writes):
-        for index in indexes:
-            yield from writes.build_entries(index)
-    elif isinstance(store := table.storage, DiskStore):
-        contents = store._contents
-        new = {index: build.space for index, build in built.items() if isinstance(build, DiskIndexBuild)}
-        batch = StagedBatch(contents, {one: at for one in indexes if (at := new.get(one) or contents.spaces.get(one))})
-        if not isinstance(writes.staged, StagedBatch) or not writes.staged.covers(batch):
+class Target(NamedTuple):
+    """Writes, their table, and its indexes at the commit."""
+
+    table: TableStore
+    writes: SpilledWrites
+    indexes: Collection[Index]
+
+
+def stage(targets: Sequence[Target], built: Mapping[Index, Build]) -> Steps[None]:
+    """Prepare `apply_spilled` without a lock, unless that has been done. New indexes have been `built`."""
+    new = {index: build.space for index, build in built.items() if isinstance(build, DiskIndexBuild)}
+    batches: dict[StagedBatch, SpilledWrites] = {}
+    for table, writes, indexes in targets:
+        if _hands_over(table, writes):
+            for index in indexes:
+                yield from writes.build_entries(index)
+        elif isinstance(store := table.storage, DiskStore):
+            spaces = {one: space for one in indexes if (space := new.get(one) or store._contents.spaces.get(one))}
+            batch = _fitting(writes, StagedBatch(store._contents, spaces))
             yield from batch.compare(store, writes)
-            if len(writes) > FEW_ROWS or writes.size > BATCH_BYTES:
-                yield from batch.write_files(writes)
-            writes.staged = batch
+            batches[batch], writes.staged = writes, batch
+    is_large = sum(map(len, batches.values())) > FEW_ROWS or sum(one.size for one in batches.values()) > BATCH_BYTES
+    if is_large and _files_of(batches) is None:
+        files = SortedFiles(disk := targets[0].writes.disk)
+        for space, pairs in _changes(batches):
+            files.add(space, pairs)
+            yield 0
+        files.finish()
+        disk.flush()  # The ingestion then has little to flush.
+        for batch in batches:
+            batch.files = files, len(batches)
 
 
-def apply_spilled(table: TableStore, version: int, writes: SpilledWrites, *, is_repeated: bool = False) -> int:
-    """Like `TableStore.apply`, or `apply_again` if the call `is_repeated`. A table in memory reads the rows back."""
-    if isinstance(store := table.storage, DiskStore):
-        # This reads the table's former state, so the repetition after an interrupt must not do it again.
-        if writes.application is None:
-            writes.application = (_handing_over if _hands_over(table, writes) else _ingesting)(store, version, writes)
-        writes.application()
-        writes.application = lambda: None
+def apply_spilled(changes: Iterable[tuple[TableStore, Writes]], version: int) -> None:
+    """Apply those of a commit's writes that are spilled and for tables on disk. A repetition finishes an interrupted call."""
+    spilled = [(disk_store(one), writes) for one, writes in changes if one.is_on_disk and type(writes) is SpilledWrites]
+    batches: dict[StagedBatch, SpilledWrites] = {}
+    for store, writes in spilled:
+        if writes.begin is None:  # This reads the table's former state, so it must not be repeated.
+            writes.begin = (_handing_over if _hands_over(store.table, writes) else _ingesting)(store, version, writes)
+        if isinstance(batch := writes.begin(), StagedBatch):
+            batches[batch] = writes
+    if (files := _files_of(batches)) is None or not files.ingest():
+        for space, pairs in _changes(batches):
+            space.write(pairs)
+    for store, writes in spilled:
+        store.drop_caches()  # Readers of the newest rows may have filled them meanwhile.
+        store._contents.statistics.clear()
+        writes.begin = lambda: None
         writes.drop_derived()
-    elif is_repeated:
-        store.apply_again(version, dict(writes.items()))
-    else:
-        return table.apply(table, version, dict(writes.items()))
-    return 0
+
+
+def _fitting(writes: SpilledWrites, fresh: "StagedBatch") -> "StagedBatch":
+    return ahead if isinstance(ahead := writes.staged, StagedBatch) and ahead.covers(fresh) else fresh
+
+
+def _files_of(batches: Collection["StagedBatch"]) -> SortedFiles | None:
+    """Return the files that have exactly these batches. All tables share them, because each ingestion syncs."""
+    shared = {batch.files for batch in batches}
+    files, count = shared.pop() if len(shared) == 1 else (None, 0)
+    return files if count == len(batches) else None
+
+
+def _changes(batches: Mapping["StagedBatch", SpilledWrites]) -> Iterator[tuple[KeySpace, _Pairs]]:
+    """Yield all changes in the order of the disk's keys."""
+    for number, batch in sorted({target: one for one in batches for target in one.targets}.items()):
+        for pairs in batch.changes(number, batches[batch]):
+            yield batch.targets[number], pairs
 
 
 def _hands_over(table: TableStore, writes: SpilledWrites) -> bool:
@@ -89,37 +126,39 @@ def _handing_over(store: DiskStore, version: int, writes: SpilledWrites) -> Call
     return partial(store.replace_contents, version, DiskStore(table, store.disk, contents))
 
 
-def _ingesting(store: DiskStore, version: int, writes: SpilledWrites) -> Callable[[], None]:
-    contents = store._contents
-    batch = StagedBatch(contents, {index: contents.space_of(index) for index in store.table.secondary_indexes()})
-    if isinstance(ahead := writes.staged, StagedBatch) and ahead.covers(batch):
-        batch = ahead
-    else:
-        sum(batch.compare(store, writes))
-    batch.count(store, writes)
-    return partial(batch.apply, store, version, writes)
+def _ingesting(store: DiskStore, version: int, writes: SpilledWrites) -> Callable[[], "StagedBatch"]:
+    ended = store._contents
+    batch = _fitting(writes, StagedBatch(ended, {one: ended.space_of(one) for one in store.table.secondary_indexes()}))
+    sum(batch.compare(store, writes))
+    return partial(batch.begin, store, ended, version, writes)
 
 
 class StagedBatch:
-    """What spilled writes change in a table that has rows."""
+    """What spilled writes change in a table that has rows.
+
+    Attributes:
+        targets: the table's key spaces by number.
+        files: those with its changes, and the number of batches in them.
+    """
 
     def __init__(self, contents: Contents, indexes: Mapping[Index, KeySpace]) -> None:
         disk, self._layouts = contents.disk, contents.layouts
         # A generation that ends would freeze the table's handles. Equal indexes can share a key space.
         self._rows = disk.space(contents.rows.number)
-        self._targets = {space.number: disk.space(space.number) for space in (self._rows, *indexes.values())}
+        self.targets = {space.number: disk.space(space.number) for space in (self._rows, *indexes.values())}
         self._entries = {space.number: SpilledEntries(index, disk.new_space()) for index, space in indexes.items()}
-        self._files: SortedFiles | None = None
+        self.files: tuple[SortedFiles | None, int] = None, 0
         self._updated = self._deleted = self._freed_bytes = 0
-        self._totals = 0, 0
-        self._ended: Contents | None = None
+        self._is_compared = False
 
     def covers(self, other: "StagedBatch") -> bool:
         """Whether it can stand for another batch of the same writes."""
-        return self._targets.keys() >= other._targets.keys() and self._layouts.present == other._layouts.present
+        return self.targets.keys() >= other.targets.keys() and self._layouts.present == other._layouts.present
 
     def compare(self, store: DiskStore, writes: SpilledWrites) -> Steps[None]:
         """Find the replaced rows, and the index entries that come and go."""
+        if self._is_compared:
+            return
         columns = frozenset(chain.from_iterable(one.inputs for one in self._entries.values()))
         for stored_keys, datas in writes.rows.batches(count=store.batch_rows()):
             self._updated += self._compare(stored_keys, writes.decode(datas, columns), columns)
@@ -127,6 +166,7 @@ class StagedBatch:
         for stored_keys, _ in writes.deleted.batches(count=store.batch_rows()):
             self._deleted += self._compare(stored_keys, None, columns)
             yield len(stored_keys)
+        self._is_compared = True
 
     def _compare(self, stored_keys: list[bytes], rows: list[Row] | None, columns: frozenset[int]) -> int:
         may_exist = self._rows.read(stored_keys[0], stored_keys[-1] + b"\0", count=1)[0]
@@ -140,24 +180,11 @@ class StagedBatch:
                 entries.write_difference(old, new)
         return len(datas)
 
-    def write_files(self, writes: SpilledWrites) -> Steps[None]:
-        """Write the result of `compare` to files."""
-        files = SortedFiles(writes.disk)
-        for space, pairs in self._changes(writes):
-            files.add(space, pairs)
-            yield 0
-        files.finish()
-        writes.disk.flush()  # The ingestion then has little to flush.
-        self._files = files
-
-    def _changes(self, writes: SpilledWrites) -> Iterator[tuple[KeySpace, _Pairs]]:
-        """Yield all changes in the order of the disk's keys."""
-        for number, space in sorted(self._targets.items()):
-            if (entries := self._entries.get(number)) is None:
-                yield from ((space, pairs) for pairs in self._row_changes(writes))
-            else:
-                for keys, values in entries.space.batches():
-                    yield space, [(key, value or None) for key, value in zip(keys, values, strict=True)]
+    def changes(self, number: int, writes: SpilledWrites) -> Iterator[_Pairs]:
+        """Yield the changes to one of the `targets` in the order of their keys."""
+        if (entries := self._entries.get(number)) is None:
+            return self._row_changes(writes)
+        return ([(key, value or None) for key, value in zip(*one, strict=True)] for one in entries.space.batches())
 
     def _row_changes(self, writes: SpilledWrites) -> Iterator[_Pairs]:
         rows = (zip(keys, self._stored(writes, datas), strict=True) for keys, datas in writes.rows.batches())
@@ -180,19 +207,12 @@ class StagedBatch:
             return self._layouts.encode(list(rows), list(rows.values()))
         return datas if tag == FIRST_TAG else [tag + data[len(tag) :] for data in datas]
 
-    def count(self, store: DiskStore, writes: SpilledWrites) -> None:
-        """Compute the table's next size, under the commit lock."""
-        self._ended = store._contents
-        growth = writes.row_count - self._updated - self._deleted
-        self._totals = store.count() + growth, max(store._contents.row_bytes - self._freed_bytes, 0) + writes.size
-        store.table.counts.note(writes.row_count, self._deleted, growth)
-
-    def apply(self, store: DiskStore, version: int, writes: SpilledWrites) -> None:
-        """Change the table. A repetition finishes an interrupted call."""
+    def begin(self, store: DiskStore, ended: Contents, version: int, writes: SpilledWrites) -> "StagedBatch":
+        """Give the table the generation that will take the changes, and return this batch. The call may be repeated."""
         # Builds can follow a commit of medium size. After a larger one they start again.
         is_journaled = len(writes) <= LISTED_KEYS and self._freed_bytes + writes.size <= _JOURNALED_BYTES
-        if (ended := store._contents) is self._ended:
-            contents = ended.fork()
+        if store._contents is ended:
+            self._count(store.table, contents := ended.fork(), writes)
             if is_journaled:
                 writes.forget_proofs()  # Their journals need not record these writes.
                 store.table._journals.note(writes)
@@ -200,15 +220,16 @@ class StagedBatch:
             store._begin_generation(version, contents, writes)
         store.attach()
         if is_journaled:
-            store.table._journals.redirect(self._ended, store._contents)
-        if self._files is None or not self._files.ingest():
-            for space, pairs in self._changes(writes):
-                space.write(pairs)
-        contents = store._contents
-        contents.cache.clear()
-        contents.versions.count, contents.row_bytes = self._totals
+            store.table._journals.redirect(ended, store._contents)
+        for index in store.table.secondary_indexes():
+            self._entries[ended.space_of(index).number].report_failure(index)
+        return self
+
+    def _count(self, table: TableStore, contents: Contents, writes: SpilledWrites) -> None:
+        growth = writes.row_count - self._updated - self._deleted
+        table.counts.note(writes.row_count, self._deleted, growth)
+        contents.versions.count += growth
+        contents.row_bytes = max(contents.row_bytes - self._freed_bytes, 0) + writes.size
         contents.written += len(writes)
         sampled = list(contents.sample.keys) if writes.deletions else []
         contents.sample.merge(writes.sample, compress(sampled, writes.deleted.get_many(sampled)))
-        for index in store.table.secondary_indexes():
-            self._entries[contents.space_of(index).number].report_failure(index)

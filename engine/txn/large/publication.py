@@ -1,12 +1,9 @@
 """Does the long work of a commit with spilled writes before it takes the commit lock."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.builds.builder import Rehearsal
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.staged_batch import stage
-from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.placement.sizes import added_bytes
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -58,9 +55,3 @@ def run_cancellable(transaction: "Transaction", work: Callable[[], None]) -> Non
         work()
     else:
         locker.run_ddl(transaction, work)
-
-
-def stage_writes(store: TableStore, writes: SpilledWrites, indexes: Iterable[Index], rehearsal: Rehearsal) -> None:
-    """Prepare the writes for a table that will have these indexes."""
-    steps = stage(store, writes, list(indexes), rehearsal.built)
-    rehearsal.run(f"staging rows of table {store.name}", len(writes), steps)

@@ -172,7 +172,7 @@ class BulkHistory(History):
         MoveToDisk(self.store, DISK).finish(1)
         spilled = SpilledWrites(DISK, self.store)
         spilled.update({key: writes[key] for key in self.changes[2]})
-        return apply_spilled(self.store, 2, spilled)
+        return apply_spilled([(self.store, spilled)], 2)
 
 
 HISTORIES = [InheritedHistory, DiskHistory, MovedHistory, ReturnedHistory, BulkHistory]

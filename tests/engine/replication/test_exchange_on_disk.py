@@ -259,7 +259,7 @@ def test_commits_to_other_rows_pass_the_installation(start, monkeypatch, known, 
     apply, added = installation.apply_spilled, 0
     with monkeypatch.context() as patches:
         patches.setattr(
-            installation, "apply_spilled", lambda *of: (patches.delattr(StagedBatch, "compare"), apply(*of))
+            installation, "apply_spilled", lambda *of: (patches.delattr(StagedBatch, "_compare"), apply(*of))
         )
         for _ in target.pull_partly(source):
             if target.exchange.is_installing:

@@ -72,6 +72,7 @@ def commit(sessions, monkeypatch):
         (PURGE, "INSERT INTO c VALUES (1, 5); UPDATE p SET name = 'x' WHERE id = 2"),
         (LOAD, "UPDATE p SET n = 0 WHERE id = 5; INSERT INTO c VALUES (-1, 1, '[-5,0)')"),
         (f"{LOAD}; CREATE INDEX ON c (p)", "DELETE FROM p WHERE id = 110"),
+        (f"{RENAME}; {LOAD}", ""),
         (f"{LOAD}; ALTER TABLE c ADD m int", ""),
         ("ALTER TABLE p ADD m int; UPDATE p SET m = n; DELETE FROM p WHERE id % 3 = 0", ""),
         ("ALTER TABLE p ADD m int; UPDATE p SET m = n WHERE id > 9; CREATE UNIQUE INDEX ON p (m)", ""),
@@ -95,6 +96,8 @@ def test_the_commit_makes_no_pass_over_its_rows(commit, script, meanwhile):
         (f"{LOAD}; CREATE INDEX ON c (p)", "DELETE FROM p WHERE id = 50", "23503"),
         (LOAD, "INSERT INTO c VALUES (-1, 1, '[5,7)')", "23P01"),
         (LOAD, "DELETE FROM c", None),
+        (f"{RENAME}; {LOAD}", "DELETE FROM c", None),
+        (f"{RENAME}; {LOAD}", "CREATE INDEX ON p (n)", None),
     ],
 )
 def test_changes_after_the_rehearsal_count(commit, script, meanwhile, sqlstate):
@@ -128,5 +131,5 @@ def test_progress_and_cancellation(sessions, commit, monkeypatch):
     monkeypatch.setattr(staged_batch.SortedFiles, "add", cancelling)
     with pytest.raises(exdbsql.Error) as raised:
         commit(PURGE)
-    assert (raised.value.sqlstate, phases[0]) == ("57014", ("staging rows of table p", 100, True))
+    assert (raised.value.sqlstate, phases[0]) == ("57014", ("staging rows", 100, True))
     assert con.execute("SELECT count(*) FROM p").fetchone() == (120,)

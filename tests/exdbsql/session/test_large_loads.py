@@ -10,8 +10,10 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.disk.key_space import KeySpace
+from exdbsql.engine.disk.sorted_files import SortedFiles
 from exdbsql.engine.mvcc.disk import spilled_writes
 from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.disk.staged_batch import StagedBatch
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.large import spilling
 
@@ -217,22 +219,31 @@ def test_a_kill_leaves_all_rows_or_none(con, open_folder, tmp_path, monkeypatch,
     assert counts(open_folder("during")) == {501}
 
 
-@pytest.mark.parametrize("at", range(3))
+@pytest.mark.parametrize(
+    ("owner", "step", "is_committed"),
+    [
+        (KeySpace, "write", False),
+        (SortedFiles, "add", False),
+        (KeySpace, "fork", True),
+        (StagedBatch, "begin", True),
+        (SortedFiles, "ingest", True),
+    ],
+)
 @pytest.mark.parametrize("deleted", [0, 5])
-def test_an_interrupted_publication_is_completed(con, monkeypatch, at, deleted):
+def test_an_interrupted_commit_is_atomic(con, monkeypatch, owner, step, is_committed, deleted):
     insert(con, 1, 10)
     run(con, f"BEGIN;\nDELETE FROM t WHERE id <= {deleted};\n{INSERT.format(11, 600)}")
-    write, calls = KeySpace.write, count()
+    original = getattr(owner, step)
 
-    def interrupted(space, pairs):
-        write(space, pairs)
-        if next(calls) == at:
-            raise KeyboardInterrupt
+    def interrupted(*arguments):
+        monkeypatch.setattr(owner, step, original)
+        original(*arguments)
+        raise KeyboardInterrupt
 
-    monkeypatch.setattr(KeySpace, "write", interrupted)
+    monkeypatch.setattr(owner, step, interrupted)
     with pytest.raises(KeyboardInterrupt):
         con.execute("COMMIT")
-    assert counts(con) == {600 - deleted}
+    assert counts(con) == {600 - deleted if is_committed else 10}
     con._session.engine.table("t").check()
 
 
