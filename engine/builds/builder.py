@@ -240,7 +240,7 @@ class Rehearsal(Builder):
         self._builds, self._commit_lock, self._between_steps = builds, commit_lock, between_steps
         self._pacing = pacing
         self._used: list[_Kept] = []
-        self.follow_others: Callable[[], None] = lambda: None
+        self.follow_others: Callable[[Rehearsal], None] = lambda _: None
 
     @in_own_context
     def run(self, subject: str, total: int, steps: Iterable[int]) -> None:
@@ -262,7 +262,7 @@ class Rehearsal(Builder):
             began = thread_time()
             for kept in self._used:
                 self._run_pass(kept)
-            self.follow_others()
+            self.follow_others(self)
             if thread_time() - began < CAUGHT_UP_S:
                 return
 

@@ -1,6 +1,6 @@
 """Builds the tables, indexes and staged batches of a commit ahead, outside the commit lock (R15)."""
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from typing import Final
@@ -38,6 +38,8 @@ from exdbsql.schema.model.table import REPLICATED
 
 FEW_ROWS: Final = 5000
 """Up to this many rows are converted and indexed by the commit itself, unless that takes expressions or sent values."""
+
+_MOST_PREPARATIONS: Final = 3
 
 
 def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
@@ -106,18 +108,36 @@ def rehearse(
         for writes in changes.values():
             if type(writes) is SpilledWrites:
                 writes.thaw()  # This may copy them.
-    _stage_all(tables, changes, rehearsal)
-    check_ahead(database, tables.links, changes, known, rehearsal)
-    _stage_all(tables, changes, rehearsal)  # An empty table may have got a row meanwhile.
+    if any(type(writes) is SpilledWrites for writes in changes.values()):
+        rehearsal.follow_others = _Preparation(database, tables, changes, known).renew
+        rehearsal.follow_others(rehearsal)
 
 
-def _stage_all(tables: SchemaChange, changes: Mapping[TableStore, Writes], rehearsal: Rehearsal) -> None:
-    targets = [
-        Target(store, writes, dict.fromkeys((*store.secondary_indexes(), *tables.indexes.get(store, {}).values())))
-        for store, writes in changes.items()
-        if type(writes) is SpilledWrites
-    ]
-    rehearsal.run("staging rows", sum(len(one.writes) for one in targets), stage(targets, rehearsal.built))
+class _Preparation:
+    """The staged batches and the proofs of a commit."""
+
+    def __init__(
+        self, database: EngineState, tables: SchemaChange, changes: Mapping[TableStore, Writes], known: Known
+    ) -> None:
+        self._check = partial(check_ahead, database, tables.links, changes, known)
+        self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
+        self._new_indexes, self._attempts = tables.indexes, _MOST_PREPARATIONS
+        self._proofs_hold: Callable[[], bool] = bool
+        self._staged_for: object = None
+
+    def renew(self, rehearsal: Rehearsal) -> None:
+        """Make them, or make them again if other commits have outdated them."""
+        while not any(writes.open_generation for writes in self._spilled.values()):
+            state = [(store.storage, store.indexes, bool(store.count())) for store in self._spilled]
+            if (self._proofs_hold() and state == self._staged_for) or not self._attempts:
+                return
+            self._staged_for, self._attempts = state, self._attempts - 1
+            targets = [
+                Target(one, writes, dict.fromkeys((*one.secondary_indexes(), *self._new_indexes.get(one, {}).values())))
+                for one, writes in self._spilled.items()
+            ]
+            rehearsal.run("staging rows", sum(map(len, self._spilled.values())), stage(targets, rehearsal.built))
+            self._proofs_hold = self._check(rehearsal)
 
 
 def _known_of(database: EngineState, transaction: Transaction) -> Known:

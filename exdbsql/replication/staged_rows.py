@@ -43,6 +43,9 @@ PART_BYTES: Final = 256 << 10
 PART_BATCHES: Final = 2
 """A part ends with the batch that reaches one of these limits. Other commits wait while a node decodes it."""
 
+_LISTED_BYTES: Final = 32 << 20
+"""A node reads the rows under the commit lock to list their keys."""
+
 DECODED_AT_ONCE: Final = 3
 """A node that has lost its cache catches up by decoding so many parts for each new one."""
 
@@ -121,7 +124,8 @@ class OutgoingRows:
                 raise constraints.missing_table_conflict(store.name)
         tables = tuple(map(without_spilled_rows, write_set.tables))
         rest = WriteSet(write_set.snapshot_position, tables, write_set.read_set, write_set.waivers)
-        listed = [True] if sum(map(len, self.tables.values())) <= LISTED_KEYS and self._has_level_4() else []
+        count, size = sum(map(len, self.tables.values())), sum(writes.size for writes in self.tables.values())
+        listed = [True] if count <= LISTED_KEYS and size <= _LISTED_BYTES and self._has_level_4() else []
         return rest.to_bytes(), [[one, *keys, deletes, *listed] for one, (keys, deletes) in self._outlines.items()]
 
 

@@ -59,7 +59,7 @@ class Contents:
         past: the earlier generations that snapshots may need, oldest first.
         changes: the changed keys that the row versions of these generations and of this one lack.
         begin: the first version that it serves.
-        lineage: shared by the generations between which no row has changed, so that a journal can follow them.
+        lineage: shared by the generations between which the journals have missed no change.
         row_bytes: the estimated size of all encoded rows.
         written: counts the changed rows.
         statistics: what :mod:`.estimates` has derived from `sample`.

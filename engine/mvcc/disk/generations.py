@@ -68,8 +68,12 @@ def version_count(newest: "Contents") -> int:
 
 def drop_unread(newest: "Contents", readers: Readers) -> None:
     """Remove the generations and row versions that no snapshot reads. Their keys stay in `Contents.changes`."""
+    compared_from = -1  # `changed_keys` compares the first replaced generation after a snapshot with the newest.
     for one in newest.past:
-        if not (one.is_replaced or readers.any_between(one.contents.begin, one.end)):
+        is_compared = one.is_replaced and (compared_from < 0 or readers.any_between(compared_from, one.end))
+        if is_compared:
+            compared_from = one.end
+        elif not readers.any_between(one.contents.begin, one.end):
             _remember(newest, one.contents.versions.last_changes(NEWEST))
             newest.past = [other for other in newest.past if other is not one]
     floor = readers.floor_from(newest.begin)

@@ -72,13 +72,13 @@ class SpilledWrites(LargeWrites):
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject.
-        begin: the first step of their application, once their commit has decided on it.
+        open_generation: the first step of their application, once their commit has decided on it.
     """
 
     codec: RowCodec
     origins: dict[Key, Key | None] | None = None
     staged: object = None
-    begin: Callable[[], object] | None = None
+    open_generation: Callable[[], object] | None = None
 
     def __init__(self, disk: Disk, store: TableStore | None = None, is_empty: bool = True) -> None:
         self.disk, self.rows, self.deleted = disk, disk.new_space(), disk.new_space()
@@ -166,6 +166,13 @@ class SpilledWrites(LargeWrites):
             yield self.by_key(datas)
         for _, datas in self.deleted.batches() if self.deletions else ():
             yield dict.fromkeys(map(unpack_tuples, datas))
+
+    def __iter__(self) -> Iterator[Key]:
+        columns = frozenset(self._form[1]) if self._form and self._form[1] else None
+        for _, datas in self.rows.batches():
+            yield from self.by_key(datas, columns)
+        for _, datas in self.deleted.batches() if self.deletions else ():
+            yield from map(unpack_tuples, datas)
 
     # Reads by index
 

@@ -76,10 +76,14 @@ def apply_spilled(changes: Iterable[tuple[TableStore, Writes]], version: int) ->
     """Apply those of a commit's writes that are spilled and for tables on disk. A repetition finishes an interrupted call."""
     spilled = [(disk_store(one), writes) for one, writes in changes if one.is_on_disk and type(writes) is SpilledWrites]
     batches: dict[StagedBatch, SpilledWrites] = {}
+    for _, writes in spilled:
+        writes.forget_proofs()  # Their journals need not record this commit.
     for store, writes in spilled:
-        if writes.begin is None:  # This reads the table's former state, so it must not be repeated.
-            writes.begin = (_handing_over if _hands_over(store.table, writes) else _ingesting)(store, version, writes)
-        if isinstance(batch := writes.begin(), StagedBatch):
+        if writes.open_generation is None:  # This reads the table's former state, so it must not be repeated.
+            writes.open_generation = (_handing_over if _hands_over(store.table, writes) else _ingesting)(
+                store, version, writes
+            )
+        if isinstance(batch := writes.open_generation(), StagedBatch):
             batches[batch] = writes
     if (files := _files_of(batches)) is None or not files.ingest():
         for space, pairs in _changes(batches):
@@ -87,7 +91,7 @@ def apply_spilled(changes: Iterable[tuple[TableStore, Writes]], version: int) ->
     for store, writes in spilled:
         store.drop_caches()  # Readers of the newest rows may have filled them meanwhile.
         store._contents.statistics.clear()
-        writes.begin = lambda: None
+        writes.open_generation = lambda: None
         writes.drop_derived()
 
 
@@ -130,7 +134,7 @@ def _ingesting(store: DiskStore, version: int, writes: SpilledWrites) -> Callabl
     ended = store._contents
     batch = _fitting(writes, StagedBatch(ended, {one: ended.space_of(one) for one in store.table.secondary_indexes()}))
     sum(batch.compare(store, writes))
-    return partial(batch.begin, store, ended, version, writes)
+    return partial(batch.open_generation, store, ended, version, writes)
 
 
 class StagedBatch:
@@ -207,14 +211,13 @@ class StagedBatch:
             return self._layouts.encode(list(rows), list(rows.values()))
         return datas if tag == FIRST_TAG else [tag + data[len(tag) :] for data in datas]
 
-    def begin(self, store: DiskStore, ended: Contents, version: int, writes: SpilledWrites) -> "StagedBatch":
+    def open_generation(self, store: DiskStore, ended: Contents, version: int, writes: SpilledWrites) -> "StagedBatch":
         """Give the table the generation that will take the changes, and return this batch. The call may be repeated."""
         # Builds can follow a commit of medium size. After a larger one they start again.
         is_journaled = len(writes) <= LISTED_KEYS and self._freed_bytes + writes.size <= _JOURNALED_BYTES
         if store._contents is ended:
             self._count(store.table, contents := ended.fork(), writes)
             if is_journaled:
-                writes.forget_proofs()  # Their journals need not record these writes.
                 store.table._journals.note(writes)
                 contents.lineage = ended.lineage
             store._begin_generation(version, contents, writes)

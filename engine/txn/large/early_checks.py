@@ -6,11 +6,10 @@ only the commit reports errors, and a proof changes no outcome (R2).
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
-from contextlib import nullcontext
 from functools import partial
 from itertools import groupby, islice, repeat
 from operator import itemgetter
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
 from exdbsql.engine.builds.builder import Rehearsal
 from exdbsql.engine.disk.spilled_map import SpilledMap
@@ -84,10 +83,9 @@ class Proof:
     def _present_definitions(self) -> list[object]:
         return [one.dropped or (one.definition, one.checked_indexes) for one in (*self._originals, *self._journals)]
 
-    @property
-    def is_behind(self) -> bool:
-        """Whether `holds` has more than one step to take."""
-        return any(len(journal.former) > _KEYS_PER_STEP for journal in self._journals.values())
+    def steps_behind(self) -> int:
+        """Return the number of bounded calls of `holds` that examine all changes so far."""
+        return 1 + max([len(journal.former) for journal in self._journals.values()], default=0) // _KEYS_PER_STEP
 
     def close(self) -> None:
         """Stop following the tables."""
@@ -115,31 +113,39 @@ class _Proofs:
 
     def __init__(self, database: "EngineState", version: int) -> None:
         self._database, self._version = database, version
-        self._proofs: list[tuple[Proof, SpilledWrites]] = []
+        self._proofs: dict[Proof, SpilledWrites] = {}
 
     def prove(self, writes: SpilledWrites, check: Check) -> Steps[None]:
         """Give the writes a proof, unless the check fails. No lock is held between the steps."""
         lock = self._database.commit_lock
         with lock:
-            if writes.is_proven(check.subject):
-                return
-            self._proofs.append((proof := Proof(self._database, check, self._version), writes))
+            is_proven = writes.is_proven(check.subject)
+            proof = (
+                cast(Proof, writes.proofs[check.subject]) if is_proven else Proof(self._database, check, self._version)
+            )
+            self._proofs[proof] = writes
             has_passed = all(table.changed_at <= check.passed_at for table in check.tables) and check.passed_at >= 0
-        for batch in () if has_passed else writes.batches():
-            with nullcontext() if check.scans else lock:
-                if not check.accepts(batch):
-                    proof.close()
+        for batch in () if is_proven or has_passed else writes.batches():
+            with lock:  # The journals must start from the rows that `accepts` reads.
+                if not proof.holds(writes):
                     return
+                is_accepted = check.scans or check.accepts(batch)
+            if not is_accepted or (check.scans and not check.accepts(batch)):
+                del self._proofs[proof]
+                proof.close()
+                return
             self.catch_up()
             yield len(batch)
         writes.proofs[check.subject] = proof
 
-    def catch_up(self) -> None:
-        """Examine the latest changes, so that the journals stay short."""
-        for proof, writes in self._proofs:
-            while proof.is_behind:
+    def catch_up(self) -> bool:
+        """Examine the latest changes, so that the journals stay short. Return whether all proofs still hold."""
+        hold = True
+        for proof, writes in self._proofs.items():
+            for _ in range(proof.steps_behind()):
                 with self._database.commit_lock:
-                    proof.holds(writes, _KEYS_PER_STEP)
+                    hold &= proof.holds(writes, _KEYS_PER_STEP)
+        return hold
 
 
 def check_ahead(
@@ -148,10 +154,9 @@ def check_ahead(
     written: Mapping[TableStore, Writes],
     known: Known,
     rehearsal: Rehearsal,
-) -> None:
-    """Prove what can be proven of the spilled writes among `written`."""
+) -> Callable[[], bool]:
+    """Prove what can be proven of the spilled writes among `written`. Return `_Proofs.catch_up`."""
     proofs = _Proofs(database, known.version)
-    rehearsal.follow_others = proofs.catch_up
     reserved: dict[TableStore, SpilledReservations] = {}
     for store, writes in written.items():
         if type(writes) is SpilledWrites:
@@ -167,6 +172,7 @@ def check_ahead(
                 checks += _reservation_checks(links, store, written, known.waivers, reserved)
             for check in *checks, *_reference_checks(links, store, written, known.waivers, known.passed_at):
                 rehearsal.run(subject, len(writes), proofs.prove(writes, check))
+    return proofs.catch_up
 
 
 def _conflict_check(store: TableStore, snapshot: int) -> Check:
@@ -264,6 +270,8 @@ class _Side:
 
     def tolerates(self, writes: SpilledWrites, table: TableStore, former: Writes) -> bool:
         reference = self._reference
+        if self._has_children and self.scans:  # `accepts` may have seen a parent that no journal shows.
+            return False
         if self._has_children and table in reference.parent_stores and self._has_lost_parent(table, former):
             return False
         return not (reference.parent is self._store and table is reference.child and self._has_orphan(writes, former))

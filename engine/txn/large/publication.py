@@ -32,7 +32,9 @@ def spill_for_commit(transaction: "Transaction") -> None:
 
 
 def _may_stage(database: "EngineState", store: TableStore, rows: int) -> bool:
-    """Below feature level 4, certification would keep only the range of the keys, and so abort other commits."""
+    """Certification aborts other commits if it cannot list keys: of functional indexes, and all below feature level 4."""
+    if database.in_cluster and any(index.is_constraint for index in store.functional_indexes):
+        return False
     return database.has_level_4() and (store.is_committed or store.count() < _COPIED_PER_WRITTEN * rows)
 
 

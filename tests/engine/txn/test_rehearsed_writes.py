@@ -10,6 +10,7 @@ from exdbsql.engine.ddl import rehearsal
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.disk.rocks import Rocks
 from exdbsql.engine.mvcc.disk import staged_batch
+from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
 
 pytestmark = pytest.mark.rocksdb
@@ -104,6 +105,36 @@ def test_changes_after_the_rehearsal_count(commit, script, meanwhile, sqlstate):
     with pytest.raises(exdbsql.Error) if sqlstate else nullcontext() as raised:
         commit(script, meanwhile)
     assert (raised and raised.value.sqlstate) == sqlstate
+
+
+def after_first_call(monkeypatch, owner, name, action):
+    original = getattr(owner, name)
+
+    def observed(*arguments):
+        monkeypatch.setattr(owner, name, original)
+        result = original(*arguments)
+        action()
+        return result
+
+    monkeypatch.setattr(owner, name, observed)
+
+
+@pytest.mark.parametrize("change", ["DELETE FROM p WHERE id = 110", "DELETE FROM c", "CREATE INDEX ON c (p)"])
+def test_an_outdated_preparation_is_made_again(sessions, commit, monkeypatch, change):
+    after_first_call(monkeypatch, rehearsal, "check_ahead", lambda: run(sessions[1], change))
+    assert commit(LOAD) == 0
+
+
+def test_a_parent_that_exists_only_during_the_check_is_missed(sessions, commit, monkeypatch):
+    other, delete = sessions[1], "DELETE FROM p WHERE id = 50"
+
+    def before_check():
+        run(other, delete)
+        after_first_call(monkeypatch, SpilledWrites, "batches", lambda: run(other, "INSERT INTO p VALUES (50)"))
+
+    after_first_call(monkeypatch, rehearsal, "stage", before_check)
+    with pytest.raises(exdbsql.IntegrityError, match="c_p_fkey"):
+        commit(LOAD, delete)
 
 
 @pytest.mark.parametrize("ingests", [True, False])

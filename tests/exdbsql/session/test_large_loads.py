@@ -225,7 +225,7 @@ def test_a_kill_leaves_all_rows_or_none(con, open_folder, tmp_path, monkeypatch,
         (KeySpace, "write", False),
         (SortedFiles, "add", False),
         (KeySpace, "fork", True),
-        (StagedBatch, "begin", True),
+        (StagedBatch, "open_generation", True),
         (SortedFiles, "ingest", True),
     ],
 )
@@ -233,12 +233,13 @@ def test_a_kill_leaves_all_rows_or_none(con, open_folder, tmp_path, monkeypatch,
 def test_an_interrupted_commit_is_atomic(con, monkeypatch, owner, step, is_committed, deleted):
     insert(con, 1, 10)
     run(con, f"BEGIN;\nDELETE FROM t WHERE id <= {deleted};\n{INSERT.format(11, 600)}")
-    original = getattr(owner, step)
+    original, calls = getattr(owner, step), count()
 
     def interrupted(*arguments):
-        monkeypatch.setattr(owner, step, original)
-        original(*arguments)
-        raise KeyboardInterrupt
+        result = original(*arguments)
+        if not next(calls):
+            raise KeyboardInterrupt
+        return result
 
     monkeypatch.setattr(owner, step, interrupted)
     with pytest.raises(KeyboardInterrupt):

@@ -41,7 +41,7 @@ BUGS = {
     "pieces-are-not-logged": lambda: patch.object(Redo, "staged", _nothing),
     "commit-is-not-logged": lambda: patch.object(Redo, "installed", _nothing),
     "logging-ignores-checkpoints": lambda: patch.object(ExchangeLog, "_log_state", _nothing),
-    "batch-is-not-applied": lambda: patch.object(StagedBatch, "begin", _nothing),
+    "batch-is-not-applied": lambda: patch.object(StagedBatch, "open_generation", _nothing),
     "dots-stay-behind": lambda: patch.object(DotsMove, "step", _nothing),
     "spilled-keys-are-free": lambda: patch.object(Reservations, "_spilled_by_others", lambda *_: []),
     "saved-dots-are-lost": lambda: patch.object(image, "open_dots", _nothing),

@@ -145,3 +145,14 @@ def test_the_status_names_the_oldest_snapshot(connect):
     update_each(writer, range(ROWS))
     status = database_status(old.session._database)
     assert f"held by session {old.session.pid}, open for" in " ".join(status_lines(asdict(status)))
+
+
+def test_an_old_snapshot_keeps_few_replaced_generations(connect, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 0)
+    con, reader = connect(), connect("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE t")
+    for turn in range(1, 12):
+        con.execute("DELETE FROM t")
+        con.execute("INSERT INTO t VALUES (-1, ?)", (turn,))
+    assert len(con.session.engine.table("t").storage._contents.past) <= 3
+    assert reader.execute("SELECT count(*) FROM t").fetchone() == (ROWS,)
+    assert con.session.engine.table("t").changed_since(-1, reader.session.block.transaction.snapshot)
