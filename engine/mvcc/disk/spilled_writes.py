@@ -18,6 +18,7 @@ from copy import copy
 from itertools import accumulate, compress, islice
 from operator import add, itemgetter
 from typing import Any, Final, Protocol, cast
+from weakref import WeakKeyDictionary
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
@@ -88,6 +89,7 @@ class SpilledWrites(LargeWrites):
         self._form: tuple[bytes, tuple[int, ...]] | None = None
         self._entries: list[SpilledEntries] = []
         self.proofs: dict[object, Proof] = {}
+        self._read_by: WeakKeyDictionary[Index, None] = WeakKeyDictionary()  # shared with the copies
         self._last: Writes = {}  # The checks of a statement read the batch that it has just written.
         self._unchanged: dict[int, KeySpace] = {}  # Copies share the writable handles until the first change.
         self._unfinished: list[tuple[KeySpace, list[tuple[bytes, bytes | None]]]] = []
@@ -179,6 +181,7 @@ class SpilledWrites(LargeWrites):
     def entries(self, index: Index) -> SpilledEntries:
         """Return the entries of the rows in a secondary index, which are built if they are missing."""
         while (entries := self._kept_entries(index)) is None:
+            self._read_by[index] = None
             for _ in self.build_entries(index):
                 if preempted:
                     give_way()
@@ -318,6 +321,8 @@ class SpilledWrites(LargeWrites):
 
     def copy(self) -> "SpilledWrites":
         if not self.rows.is_frozen:
+            for index in list(self._read_by):  # Otherwise each copy would build these entries again.
+                self.entries(index)
             spaces = self.rows, self.deleted, *(one.space for one in self._entries)
             self._unchanged.update({space.number: space for space in spaces})
         other = copy(self)

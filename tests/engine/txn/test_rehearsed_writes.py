@@ -108,12 +108,12 @@ def test_changes_after_the_rehearsal_count(commit, script, meanwhile, sqlstate):
 
 
 def after_first_call(monkeypatch, owner, name, action):
-    original = getattr(owner, name)
+    original, pending = getattr(owner, name), [action]
 
     def observed(*arguments):
-        monkeypatch.setattr(owner, name, original)
         result = original(*arguments)
-        action()
+        if pending:
+            pending.pop()()
         return result
 
     monkeypatch.setattr(owner, name, observed)
