@@ -14,8 +14,8 @@ from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.rehearsal import rehearsed_locally
 from exdbsql.engine.ddl.remote_ddl import follow_remote_ddl, must_follow
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
-from exdbsql.engine.mvcc.gc_tuning import BULK
-from exdbsql.engine.mvcc.version_vectors import origin_of
+from exdbsql.engine.mvcc.base.gc_tuning import BULK
+from exdbsql.engine.mvcc.dots.version_vectors import origin_of
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.replication.distributed import Exchange

@@ -4,7 +4,7 @@ import logging
 import os
 from pathlib import Path
 
-from exdbsql.engine.mvcc import advisory_work
+from exdbsql.engine.mvcc.base import advisory_work
 from exdbsql.schema.base import supervisor
 
 VARIABLE = "ADVISORY_FAILURES_FILE"

@@ -3,7 +3,7 @@
 from contextlib import contextmanager
 from unittest.mock import patch
 
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.types import column_batches
 from exdbsql.schema.types.codec import pack
 
@@ -132,7 +132,7 @@ def _merge_equal_values(values, encode=column_batches._encoded):
     return encode([firsts.setdefault(value, value) if value.__hash__ else value for value in values])
 
 
-def _renumber_rows(store, batch, unpack=TableStore.unpack):
+def _renumber_rows(store, batch, unpack=StoredTable.unpack):
     keys, rows = unpack(store, batch)
     return keys if store.key_of else [row[0] for row in rows], rows
 
@@ -148,7 +148,7 @@ def _reverse_members(keys, columns, encode=column_batches._objects):
 
 BUGS = {
     "equal-values-are-merged": lambda: patch.object(column_batches, "_encoded", _merge_equal_values),
-    "row-ids-are-lost": lambda: patch.object(TableStore, "unpack", _renumber_rows),
+    "row-ids-are-lost": lambda: patch.object(StoredTable, "unpack", _renumber_rows),
     "nulls-change-rows": lambda: patch.object(column_batches, "_mixed", _sort_selectors),
     "members-change-keys": lambda: patch.object(column_batches, "_objects", _reverse_members),
 }

@@ -16,7 +16,7 @@ from hypothesis import settings
 import exdbsql  # noqa: F401 - before the folder of that name beside this file can be taken for it
 from exdbsql.engine.disk.binding import HAS_ROCKSDB
 from exdbsql.engine.disk.scrub import Scrub
-from exdbsql.engine.mvcc.disk import old_snapshots, staged_batch
+from exdbsql.engine.mvcc import old_snapshots, staged_batch
 from exdbsql.engine.placement import settings as storage_settings
 from exdbsql.engine.txn.large import spilling
 

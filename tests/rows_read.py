@@ -17,9 +17,9 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.mvcc.disk.store import DiskStore
-from exdbsql.engine.mvcc.memory_store import MemoryStore
-from exdbsql.engine.mvcc.shortcuts import Shortcuts
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.memory.store import MemoryStore
+from exdbsql.engine.mvcc.tables.shortcuts import Shortcuts
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.statements import split_statements
 
 LISTS = ["get_many", "rows_at", "lookup", "search", "scan_short", "read_short", "read_group", "seek_short", "list_keys"]
@@ -75,7 +75,7 @@ def _count_methods(patch, counter, kind):
 @contextmanager
 def counting():
     """Yield a `Counter` for the statements that are planned and run in the block."""
-    counter, newest = Counter(), TableStore.newest
+    counter, newest = Counter(), StoredTable.newest
 
     def counted_newest(store):
         return counter.call(newest.__get__(store), SIZE_OF_RESULT["get"])
@@ -85,7 +85,7 @@ def counting():
             _count_methods(patch, counter, kind)
         for name in ("cached_columns", "has_cached_rows"):  # These would bypass the counted calls.
             patch.setattr(MemoryStore, name, getattr(Shortcuts, name))
-        patch.setattr(TableStore, "newest", property(counted_newest, newest.__set__))
+        patch.setattr(StoredTable, "newest", property(counted_newest, newest.__set__))
         yield counter
 
 

@@ -11,18 +11,18 @@ import pytest
 from exdbsql import load_dictionary
 from exdbsql.engine.mvcc.disk.rows import DiskRows
 from exdbsql.engine.mvcc.disk.store import DiskStore
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.inverted_index import InvertedIndex
-from exdbsql.engine.mvcc.memory_rows import MemoryRows
-from exdbsql.engine.mvcc.memory_store import MemoryStore
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
+from exdbsql.engine.mvcc.memory.rows import MemoryRows
+from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.places import new_table
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.inverted_index import InvertedIndex
+from exdbsql.engine.mvcc.tables.table import StoredTable
 
 ROOT = Path(__file__).resolve().parent.parent
 TABLE = new_table(load_dictionary("CREATE TABLE t (a int)").table("t"), 0)
 OWNERS = (
-    TableStore,
+    StoredTable,
     TABLE.storage,
     MemoryRows,
     MemoryStore,

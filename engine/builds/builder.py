@@ -20,8 +20,8 @@ from typing import Any, Final, cast
 from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.locks import new_lock
@@ -125,9 +125,9 @@ class Builder:
     def __init__(self, reported: Builds | None = None) -> None:
         self._reported = reported
         self.built: dict[Index, Build] = {}
-        self._sources: dict[TableStore, Source] = {}
+        self._sources: dict[StoredTable, Source] = {}
 
-    def fill_table(self, store: TableStore, source: Source, conversion: Conversion, recipe: object) -> None:
+    def fill_table(self, store: StoredTable, source: Source, conversion: Conversion, recipe: object) -> None:
         """Give a new table the converted rows of `source`, and its primary index.
 
         Raises:
@@ -136,7 +136,7 @@ class Builder:
         subject = f"rewriting table {store.name}"
 
         def make() -> Build:
-            if isinstance(source, TableStore):
+            if isinstance(source, StoredTable):
                 store.place_beside(source.storage)
             return store.storage.build_rows(source, conversion)
 

@@ -12,13 +12,13 @@ from typing import Any, Final
 from exdbsql.engine.compat.rules import LEVEL_0_RULES, LEVEL_1_RULES
 from exdbsql.engine.database import Database
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.mvcc.computed_index import ComputedIndex, IndexFunction
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.expression_errors import with_known_errors
-from exdbsql.engine.mvcc.index import OUTSIDE, Index
-from exdbsql.engine.mvcc.keys import same
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
+from exdbsql.engine.mvcc.base.keys import same
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex, IndexFunction
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
@@ -42,7 +42,7 @@ class OldIndexRules:
 
     rules: Overrides
 
-    def violation(self, store: TableStore, writes: Mapping[Key, Row | None], indexes: Iterable[Index]) -> Error | None:
+    def violation(self, store: StoredTable, writes: Mapping[Key, Row | None], indexes: Iterable[Index]) -> Error | None:
         """Like `constraints.newest_violation`. The caller holds the commit lock."""
         try:
             for index in indexes:

@@ -17,7 +17,7 @@ from exdbsql.engine.ddl.definition_changes import (
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, complete_installation
 from exdbsql.engine.ddl.new_columns import computes_values, refuse_computed_values, rows_without_values, volatile_column
 from exdbsql.engine.ddl.stores import indexes_for, new_store
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
 from exdbsql.engine.txn.rebuilds import rebuilt, same_key
 from exdbsql.engine.txn.sequences import restarted_by
@@ -73,7 +73,7 @@ class _Run:
     written: Written
     in_log: bool
     touched: set[int] = field(default_factory=set)
-    validated: set[TableStore] = field(default_factory=set)
+    validated: set[StoredTable] = field(default_factory=set)
 
     def step(self, statement: DdlStatement, made: Dictionary) -> None:
         before, stores = self.change.made, self.change.stores

@@ -24,7 +24,7 @@ from exdbsql.engine.ddl.in_doubt_commits import holder_of_rows, reserved_again
 from exdbsql.engine.ddl.node_local_rows import UNKNOWN_TABLE
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.mvcc.places import new_table
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.foreign_key_checks import Written
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, relinked
@@ -108,7 +108,7 @@ def read_entry(
         {t.table_id: t.rows for t in write_set.tables},
     )
 
-    def has_changed(store: TableStore) -> bool:
+    def has_changed(store: StoredTable) -> bool:
         return any(changed_at > rows.snapshot_position for changed_at, _ in store.touched.values())
 
     def apply(prepared: PreparedCommit | None) -> Error | None:
@@ -175,7 +175,7 @@ def _despite_conflict(database: Database, texts: Sequence[str], written: Written
     return reserved_again(DefinitionChange(None, base, base, texts=tuple(texts)), local, NO_LINKS)
 
 
-def _without_rows(database: Database, made: Dictionary, table: Table) -> TableStore:
+def _without_rows(database: Database, made: Dictionary, table: Table) -> StoredTable:
     """A table of the dictionary `made`: the database's own where it is the same."""
     store = database.tables_by_id.get(table.id)
     if store is None:

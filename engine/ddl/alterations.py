@@ -14,11 +14,11 @@ from functools import partial
 from typing import Final
 
 from exdbsql.engine.ddl.definition_changes import only_renames
-from exdbsql.engine.mvcc.catalog import Definitions
-from exdbsql.engine.mvcc.definition_compiler import compiler
-from exdbsql.engine.mvcc.expression_errors import with_known_errors
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.catalog import Definitions
+from exdbsql.engine.mvcc.tables.definition_compiler import compiler
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.action_order import in_steps
@@ -35,7 +35,7 @@ from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY, DateStyle
 
-_NO_TABLES: Final[dict[str, TableStore]] = {}
+_NO_TABLES: Final[dict[str, StoredTable]] = {}
 """No expression of a definition reads a table."""
 
 

@@ -38,12 +38,12 @@ from exdbsql.engine.ddl.partition_checks import bound_check, refuse_narrowing
 from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.rehearsal import FEW_ROWS, finish_conversion
 from exdbsql.engine.ddl.widening import only_widens
-from exdbsql.engine.mvcc.derived_rows import Rows, derived, omitting
-from exdbsql.engine.mvcc.index_inputs import is_functional, read_positions
-from exdbsql.engine.mvcc.memory import refuse_growth
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.derived_rows import Rows, derived, omitting
+from exdbsql.engine.mvcc.base.row_sizes import refuse_growth
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.indexing.index_inputs import is_functional, read_positions
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.sizes import bytes_in_memory
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.deferral import deferrable_constraints
@@ -560,7 +560,7 @@ def _reading_computed(action: Action, indexes: Iterable[IndexDef]) -> list[Index
 
 
 def _build_for_commit(
-    action: Action, transaction: "Transaction", origin: TableStore, checked: list[IndexDef], lent: set[str]
+    action: Action, transaction: "Transaction", origin: StoredTable, checked: list[IndexDef], lent: set[str]
 ) -> None:
     """Build new indexes on the committed table, where the commit finds them. Those in `checked` may raise errors."""
     wanted = set(checked)

@@ -28,9 +28,9 @@ from exdbsql.engine.ddl.resolution import catch_up, resolve
 from exdbsql.engine.ddl.schema_change import check_references, prepare_schema_change
 from exdbsql.engine.ddl.stores import has_new_index_keys
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.commit_dots import StoreDots, new_dots
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import certification, commits, constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.certification import REWRITTEN, WINDOW, CertificationHistory, certify, too_old
@@ -289,7 +289,7 @@ def _check_growth(database: EngineState, catalog: PrivateCatalog, changes: Chang
 class _PreparedTables:
     """What certification looks at: the tables as they would be."""
 
-    tables_by_id: dict[int, TableStore]
+    tables_by_id: dict[int, StoredTable]
     certification: CertificationHistory
     links: ForeignKeyGraph
 
@@ -350,7 +350,7 @@ def _certified(
     def has_changed(table_id: int) -> bool:
         return snapshot < position - WINDOW or database.certification.has_changed(table_id, snapshot)
 
-    def verifies(old: TableStore, made: Dictionary, change: TableChange) -> bool:
+    def verifies(old: StoredTable, made: Dictionary, change: TableChange) -> bool:
         """The origin has verified the rows of `resolved.position`, or below feature level 3 those of its snapshot."""
         if not has_keys:
             return has_changed(change.table_id)
@@ -394,7 +394,7 @@ def _check_validated_tables(database: EngineState, position: int, resolved: Reso
             _check_unchanged(database, store, resolved)
 
 
-def _check_unchanged(database: EngineState, store: TableStore, resolved: ResolvedDdl) -> None:
+def _check_unchanged(database: EngineState, store: StoredTable, resolved: ResolvedDdl) -> None:
     if database.certification.has_changed(store.definition.id, resolved.position):
         raise ConflictError(
             f"another transaction changed table {store.name} while its rows were being validated",
@@ -416,7 +416,7 @@ def certify_rows(
     position: int,
     schema_change: SchemaChange,
     rows: WriteSet,
-    has_changed: Callable[[TableStore], bool],
+    has_changed: Callable[[StoredTable], bool],
 ) -> None:
     """Raise the error of an entry's writes, which refer to the tables after its DDL. See `links_to_recheck`."""
     stores = schema_change.stores

@@ -13,11 +13,11 @@ from typing import Protocol
 from exdbsql.engine.ddl.dropped_rows import dropped_rows
 from exdbsql.engine.ddl.node_local_rows import another_origin, successors
 from exdbsql.engine.ddl.stores import indexes_for, new_store
-from exdbsql.engine.mvcc.catalog import Definitions
-from exdbsql.engine.mvcc.disposal import Footprint
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.row_counts import RowCountsByDatabase
-from exdbsql.engine.mvcc.table import TableStore, footprint_of, shape_of
+from exdbsql.engine.mvcc.base.disposal import Footprint
+from exdbsql.engine.mvcc.tables.catalog import Definitions
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.row_counts import RowCountsByDatabase
+from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of, shape_of
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
@@ -37,7 +37,7 @@ from exdbsql.schema.model.triggers import Trigger
 class ReservationHolder(Protocol):
     """A prepared commit or exchange that holds reservations."""
 
-    def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
+    def move(self, old: StoredTable, anew: StoredTable, change: RowChange | None) -> None:
         """Move the pending writes from an altered table to its replacement, converting the rows."""
 
 
@@ -56,16 +56,16 @@ class SchemaOwner(Protocol):
     """The database state that a schema change updates."""
 
     dictionary: Dictionary
-    tables: PersistentMap[str, TableStore]
+    tables: PersistentMap[str, StoredTable]
     in_force: Definitions | None
     after_schema_change: Callable[[Definitions], None]
-    tables_by_id: dict[int, TableStore]
+    tables_by_id: dict[int, StoredTable]
     head: tuple[int, int]
     memory_limit: int | None
     memory_used: int
     row_counts: RowCountsByDatabase
-    unpruned: dict[TableStore, None]
-    converting: dict[TableStore, None]
+    unpruned: dict[StoredTable, None]
+    converting: dict[StoredTable, None]
     links: ForeignKeyGraph
     code: SchemaCode
     sequences: SequenceValues
@@ -98,16 +98,16 @@ class SchemaChange:
     """
 
     made: Dictionary
-    stores: dict[int, TableStore]
+    stores: dict[int, StoredTable]
     touched: list[int]
-    indexes: dict[TableStore, dict[str, Index]] = field(default_factory=dict)
-    rebuilt_tables: dict[TableStore, tuple[TableStore, RowChange | None]] = field(default_factory=dict)
+    indexes: dict[StoredTable, dict[str, Index]] = field(default_factory=dict)
+    rebuilt_tables: dict[StoredTable, tuple[StoredTable, RowChange | None]] = field(default_factory=dict)
     sequences: dict[int, tuple[int, bool]] = field(default_factory=dict)
     ids: dict[int, int] = field(default_factory=dict)
-    tables: PersistentMap[str, TableStore] = field(default_factory=PersistentMap)
+    tables: PersistentMap[str, StoredTable] = field(default_factory=PersistentMap)
     links: ForeignKeyGraph = NO_LINKS
-    dropped: set[TableStore] = field(default_factory=set)
-    added: set[TableStore] = field(default_factory=set)
+    dropped: set[StoredTable] = field(default_factory=set)
+    added: set[StoredTable] = field(default_factory=set)
 
     def link(self, database: SchemaOwner, *, afresh: bool = False) -> None:
         """Complete the change once it has its stores. `afresh` is for ids that may mean other tables than before.
@@ -176,7 +176,7 @@ def _convert_node_local(database: SchemaOwner, schema_change: SchemaChange) -> N
             database.origin = another_origin(store, database.origin)
 
 
-def _taken_over(database: SchemaOwner, made: Dictionary, table: Table) -> TableStore:
+def _taken_over(database: SchemaOwner, made: Dictionary, table: Table) -> StoredTable:
     """An unchanged replicated table of another node's dictionary, or else an empty table."""
     store = database.tables_by_id.get(table.id)
     if (
@@ -299,7 +299,7 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
     database.dictionary = made
 
 
-def _take_over(database: SchemaOwner, store: TableStore) -> None:
+def _take_over(database: SchemaOwner, store: StoredTable) -> None:
     if store.inheritance is not None:
         store.inheritance.complete(store.rebuilt_at)
         store.inheritance = None
@@ -308,7 +308,7 @@ def _take_over(database: SchemaOwner, store: TableStore) -> None:
     database.unpruned[store] = None
 
 
-def with_new_triggers(before: Dictionary, schema_change: SchemaChange) -> list[TableStore]:
+def with_new_triggers(before: Dictionary, schema_change: SchemaChange) -> list[StoredTable]:
     """The tables on which a trigger begins to fire. Their earlier writers must not commit, as after a rename."""
     return [schema_change.stores[table.id] for table in newly_triggered(before, schema_change.made)]
 
@@ -327,7 +327,7 @@ def _effects(dictionary: Dictionary, table: str) -> set[Trigger]:
     return {replace(one, name="", comment=None) for one in triggers if one.firing != "disabled"}
 
 
-def _move_what_is_set_aside(old: TableStore, anew: TableStore, change: RowChange | None) -> None:
+def _move_what_is_set_aside(old: StoredTable, anew: StoredTable, change: RowChange | None) -> None:
     """Move the writes and reservations of prepared commits and exchanges to a rebuilt table.
 
     That cannot fail: only LOCAL and DISTRIBUTED tables have such rows, and no ALTER of theirs is taken that rows may
@@ -344,7 +344,7 @@ def _move_what_is_set_aside(old: TableStore, anew: TableStore, change: RowChange
         anew.reserved.rekey(new_key)
 
 
-def _redefine(store: TableStore, table: Table) -> None:
+def _redefine(store: StoredTable, table: Table) -> None:
     if store.definition != table:
         store.definition = table
         store.name = table.name
@@ -353,7 +353,7 @@ def _redefine(store: TableStore, table: Table) -> None:
         store.row_functions = None
 
 
-def _adopt_indexes(database: SchemaOwner, store: TableStore, indexes: dict[str, Index], version: int) -> None:
+def _adopt_indexes(database: SchemaOwner, store: StoredTable, indexes: dict[str, Index], version: int) -> None:
     checked = {index for index in indexes.values() if index.unique or index.is_computed}
     if not checked <= set(store.checked_indexes):
         # A transaction that wrote before did not check the new index: have its commit look at the newest rows.
@@ -363,7 +363,7 @@ def _adopt_indexes(database: SchemaOwner, store: TableStore, indexes: dict[str, 
     store.adopt_indexes(indexes)
 
 
-def _drop(database: SchemaOwner, store: TableStore) -> None:
+def _drop(database: SchemaOwner, store: StoredTable) -> None:
     store.dropped = True
     store.arm_disposals()
     database.unpruned.pop(store, None)

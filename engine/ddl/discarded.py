@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 
-from exdbsql.engine.mvcc.table import TableStore, footprint_of
+from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.state import EngineState
 
@@ -18,5 +18,5 @@ def report_discarded(engine: EngineState, ended: Catalogs, remaining: Catalogs) 
         engine.on_discarded({disposal: size for disposal, size in held.items() if disposal not in kept})
 
 
-def _own_stores(catalogs: Catalogs) -> list[TableStore]:
+def _own_stores(catalogs: Catalogs) -> list[StoredTable]:
     return [store for catalog in catalogs if catalog is not None for store in catalog.own.values()]

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.schema.model.dictionary import Dictionary
@@ -10,7 +10,7 @@ from exdbsql.schema.model.table import Table
 
 
 def dropped_rows(
-    store: TableStore, before: Dictionary, table: Table | None, made: Dictionary
+    store: StoredTable, before: Dictionary, table: Table | None, made: Dictionary
 ) -> Iterator[DoubtfulRows]:
     """Yield what `store` and its pending commits lose by becoming `table` of `made`, which is None if it is dropped."""
     if store.distributed is None:

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from exdbsql.engine.ddl.schema_change import prepare_schema_change
 from exdbsql.engine.mvcc.places import new_table
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import commits
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.foreign_key_checks import Written
@@ -61,7 +61,7 @@ def _despite_conflict(database: EngineState, resolved: ResolvedDdl, written: Wri
     return reserved_again(DefinitionChange(resolved, database.dictionary, made, delta.ids), local, database.links)
 
 
-def holder_of_rows(table: Table, committed: TableStore | None) -> TableStore:
+def holder_of_rows(table: Table, committed: StoredTable | None) -> StoredTable:
     """An empty table without indexes, which shares the reservations of its committed version."""
     store = new_table(table, 0)
     if committed is not None:

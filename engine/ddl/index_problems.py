@@ -8,9 +8,9 @@ from dataclasses import replace
 
 from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, install_schema_change
-from exdbsql.engine.mvcc.inverted_index import COMPANION
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.inverted_index import COMPANION
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.index_keys import Writes
 from exdbsql.engine.txn.rebuilds import verify_rows
 from exdbsql.engine.txn.state import EngineState
@@ -19,7 +19,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexDef
 
 
-def review_table(database: SchemaOwner, store: TableStore, rows: Iterable[Row | None] | None = None) -> None:
+def review_table(database: SchemaOwner, store: StoredTable, rows: Iterable[Row | None] | None = None) -> None:
     """Warn of conflicts of these published rows, or of all. Stop the use of an index that lacks a row.
 
     The caller holds the commit lock.
@@ -39,7 +39,7 @@ def review_tables(database: SchemaOwner) -> None:
 
 @in_own_context
 def reindex(
-    database: EngineState, store: TableStore, definition: IndexDef, dictionary: Dictionary, own: Writes
+    database: EngineState, store: StoredTable, definition: IndexDef, dictionary: Dictionary, own: Writes
 ) -> None:
     """Compute the keys of a functional index again, and let queries use it if all rows fit.
 

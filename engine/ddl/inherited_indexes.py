@@ -8,12 +8,12 @@ import re
 from collections.abc import Mapping
 
 from exdbsql.engine.ddl.widening import keeps_values
-from exdbsql.engine.mvcc.computed_index import ComputedIndex
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.index_inputs import read_positions
-from exdbsql.engine.mvcc.inverted_index import COMPANION, with_companions
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.indexing.index_inputs import read_positions
+from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.inverted_index import COMPANION, with_companions
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.rebuilds import compiles_current_values, unique_definitions
 from exdbsql.engine.txn.row_mapping import RowMapping
 from exdbsql.schema.base.stored_names import bare_name
@@ -27,7 +27,7 @@ Inherited = dict[str, Index | None]
 
 
 def inherited_indexes(
-    old: TableStore, before: Dictionary, table: Table, made: Dictionary, mapping: RowMapping
+    old: StoredTable, before: Dictionary, table: Table, made: Dictionary, mapping: RowMapping
 ) -> Inherited | None:
     """Match the indexes of `table` with those of `old`. Return None if rows may get other keys."""
     former = old.definition

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.ddl.alterations import type_changes
 from exdbsql.engine.ddl.own_writes import check_indexes
-from exdbsql.engine.mvcc.batches import batches_of
-from exdbsql.engine.mvcc.definition_compiler import compiler
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.batches import batches_of
+from exdbsql.engine.mvcc.tables.definition_compiler import compiler
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.engine.txn.writes.references import check_parents
 from exdbsql.schema.base.preemption import yielding
@@ -107,7 +107,7 @@ def adding_value(transaction: "Transaction", catalog: "PrivateCatalog", table: T
 
 
 def fill(
-    transaction: "Transaction", catalog: "PrivateCatalog", store: TableStore, position: int, deferred: Container[str]
+    transaction: "Transaction", catalog: "PrivateCatalog", store: StoredTable, position: int, deferred: Container[str]
 ) -> None:
     """Give each row that the transaction has written to `store` a value in the new column.
 

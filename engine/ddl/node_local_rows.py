@@ -19,9 +19,9 @@ from exdbsql.engine.ddl.dropped_rows import dropped_rows
 from exdbsql.engine.ddl.layouts import layout_after, mapping_between
 from exdbsql.engine.ddl.unrecorded_ddl import assumed_mapping, assumed_table
 from exdbsql.engine.disk.errors import DiskError
+from exdbsql.engine.mvcc.dots.version_vectors import node_of, origin_of, resolution_origin
 from exdbsql.engine.mvcc.places import reset_dots
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import node_of, origin_of, resolution_origin
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
 from exdbsql.engine.txn.rebuilds import (
@@ -63,14 +63,14 @@ class Match(NamedTuple):
 class Successor(NamedTuple):
     """A table's rows under its new definition. `store` is `former` if they need no rebuild."""
 
-    former: TableStore
-    store: TableStore
+    former: StoredTable
+    store: StoredTable
     match: Match
 
 
 @in_own_context
 def successors(
-    stores: Collection[TableStore], before: Dictionary, made: Dictionary, version: int
+    stores: Collection[StoredTable], before: Dictionary, made: Dictionary, version: int
 ) -> tuple[dict[int, Successor], list[DoubtfulRows]]:
     """Convert node-local tables of `before`. Return them by their ids in `made`, and the rows to report."""
     matches, dropped = match_tables(stores, before, made)
@@ -97,8 +97,8 @@ def successors(
 
 @in_own_context
 def match_tables(
-    stores: Collection[TableStore], before: Dictionary, made: Dictionary
-) -> tuple[dict[TableStore, Match], set[TableStore]]:
+    stores: Collection[StoredTable], before: Dictionary, made: Dictionary
+) -> tuple[dict[StoredTable, Match], set[StoredTable]]:
     """Return the match of each table that has one in `made`, and the tables that recorded DDL has dropped."""
     layouts = {store: before.layouts.of(store.definition) for store in stores}
     is_exact = is_recorded(before, made)
@@ -138,7 +138,7 @@ def _by_name(before: Dictionary, old: Table, made: Dictionary, table: Table | No
     return None
 
 
-def _converted(store: TableStore, before: Dictionary, made: Dictionary, match: Match, version: int) -> TableStore:
+def _converted(store: StoredTable, before: Dictionary, made: Dictionary, match: Match, version: int) -> StoredTable:
     old, table = store.definition, match.table
     checked = checked_indexes(made, table)
     has_other_functions = before.types != made.types or before.routines != made.routines
@@ -153,7 +153,7 @@ def _converted(store: TableStore, before: Dictionary, made: Dictionary, match: M
     return store
 
 
-def carry_dots(old: TableStore, store: TableStore) -> None:
+def carry_dots(old: StoredTable, store: StoredTable) -> None:
     """Keep the dots and tombstones of a table whose keys change their form, so that unshipped changes still travel."""
     new_key = key_change(old, store)
     if old.distributed is None or (old.distributed is store.distributed and new_key is None):
@@ -166,7 +166,7 @@ def carry_dots(old: TableStore, store: TableStore) -> None:
     store.reserved = old.reserved  # prepared exchanges remain valid
 
 
-def _discard_orphans(found: dict[int, Successor], stores: Collection[TableStore], made: Dictionary) -> None:
+def _discard_orphans(found: dict[int, Successor], stores: Collection[StoredTable], made: Dictionary) -> None:
     """Remove the tables that still reference a table whose rows are discarded."""
     lost = {store.name for store in stores} - {one.former.name for one in found.values()}
     while orphans := [
@@ -226,7 +226,7 @@ def _applies_to(base: Dictionary, resolved: ResolvedDdl) -> bool:
     return False
 
 
-def another_origin(store: TableStore, origin: int) -> int:
+def another_origin(store: StoredTable, origin: int) -> int:
     """Return the origin to use after resetting `store`. It differs from `origin` if that has changed the table."""
     vector = {} if store.distributed is None else store.distributed.vector
     if not (counter := vector.get(origin) or vector.get(resolution_origin(origin))):

@@ -3,12 +3,12 @@
 from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.mvcc.batches import batches_of
-from exdbsql.engine.mvcc.derived_rows import row_batches, without_keys
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.batches import batches_of
+from exdbsql.engine.mvcc.base.derived_rows import row_batches, without_keys
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.catalogs import PrivateCatalog
@@ -22,7 +22,11 @@ if TYPE_CHECKING:
 
 
 def move_writes(
-    transaction: "Transaction", old: TableStore, private: TableStore, change: RowChange | None, deferred: Container[str]
+    transaction: "Transaction",
+    old: StoredTable,
+    private: StoredTable,
+    change: RowChange | None,
+    deferred: Container[str],
 ) -> None:
     """Repeat the writes to `old` in a private table with the same keys, and apply `check_indexes`."""
     former = transaction.by_table.get(old) or Overlay(old)
@@ -41,7 +45,7 @@ def rewrite_rows(
     transaction: "Transaction",
     previous: AlteredTable,
     own: Writes,
-    private: TableStore,
+    private: StoredTable,
     change: RowChange,
     keeps_deletions: bool,
     is_large: bool,
@@ -78,7 +82,7 @@ def check_indexes(overlay: Overlay, snapshot: int, deferred: Container[str]) -> 
             constraints.check_index(overlay, index, snapshot, clash_in_build)
 
 
-def change_counts(transaction: "Transaction") -> dict[TableStore, int]:
+def change_counts(transaction: "Transaction") -> dict[StoredTable, int]:
     """Return the present value for `PrivateCatalog.rewrites`."""
     return {store: writes.changes for store, writes in changes_of(transaction) if isinstance(writes, SpilledWrites)}
 
@@ -100,7 +104,7 @@ def _seen_batches(table: AlteredTable, own: Writes) -> Iterator[Writes]:
         yield from batches_of(own)
 
 
-def _new_overlay(transaction: "Transaction", private: TableStore, is_spilled: bool) -> Overlay:
+def _new_overlay(transaction: "Transaction", private: StoredTable, is_spilled: bool) -> Overlay:
     overlay = transaction.by_table[private] = Overlay(private)
     if is_spilled:
         spill_table(transaction, private)

@@ -4,7 +4,7 @@ Such a leaf is rewritten like a table with a new CHECK. Its concurrent writers t
 their rows validated, or abort (R14).
 """
 
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.schema.errors import DdlNotSupportedError, IntegrityError

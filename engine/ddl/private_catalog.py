@@ -19,9 +19,9 @@ from exdbsql.engine.ddl.progress import in_slices
 from exdbsql.engine.ddl.proven_keys import proven_keys
 from exdbsql.engine.ddl.referenced_partitions import check_unreferenced, shrunk_references
 from exdbsql.engine.disk.binding import require_rocksdb
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.places import new_table
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.catalogs import PrivateCatalog
@@ -166,7 +166,7 @@ def _after_action(transaction: "Transaction", catalog: PrivateCatalog, action: A
     return altered
 
 
-def _rows_of(transaction: "Transaction", store: TableStore, altered: AlteredTable | None) -> Iterable[Row]:
+def _rows_of(transaction: "Transaction", store: StoredTable, altered: AlteredTable | None) -> Iterable[Row]:
     """The rows that the transaction sees. A table that is not filled has no writes."""
     return transaction.scan_in_batches(store) if altered is None or altered.is_filled else altered.rows().values()
 
@@ -231,7 +231,7 @@ def _with_sequences(before: PrivateCatalog, after: PrivateCatalog, statement: Dd
     return replace(after, own_sequences=own, restarted={**after.restarted, **restarted})
 
 
-def _reshaped(catalog: PrivateCatalog, statement: DdlStatement, changed: Changed) -> dict[TableStore, bool]:
+def _reshaped(catalog: PrivateCatalog, statement: DdlStatement, changed: Changed) -> dict[StoredTable, bool]:
     """`PrivateCatalog.reshaped` after one more action."""
     reshaped = dict(catalog.reshaped)
     for old, new in changed:

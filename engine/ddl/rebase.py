@@ -13,8 +13,8 @@ from exdbsql.engine.ddl.ddl_commits import check_triggers_known, definitions_con
 from exdbsql.engine.ddl.definition_changes import is_same_table
 from exdbsql.engine.ddl.own_writes import move_writes
 from exdbsql.engine.ddl.partition_checks import has_validated_bounds
-from exdbsql.engine.mvcc.derived_rows import omitting
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.derived_rows import omitting
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.foreign_keys import relinked
 from exdbsql.engine.txn.rebuilds import rebuilt
@@ -134,8 +134,8 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
 
 
 def _own_tables(
-    catalog: PrivateCatalog, made: Dictionary, shared: dict[int, TableStore]
-) -> dict[int, tuple[Table, TableStore]]:
+    catalog: PrivateCatalog, made: Dictionary, shared: dict[int, StoredTable]
+) -> dict[int, tuple[Table, StoredTable]]:
     """The private tables with their definitions in `made`, by their ids there."""
     tables = {}
     for table_id, store in catalog.own.items():
@@ -150,7 +150,7 @@ def _own_tables(
     return tables
 
 
-def _with_indexes(transaction: Transaction, store: TableStore, made: Dictionary) -> TableStore:
+def _with_indexes(transaction: Transaction, store: StoredTable, made: Dictionary) -> StoredTable:
     """A copy of a private table to which another transaction has added an index."""
     own = transaction.by_table[store].writes if store in transaction.by_table else {}
     anew = rebuilt(store, store.definition, made, omitting(store.rows_at(), own), 0)

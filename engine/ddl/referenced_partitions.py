@@ -3,8 +3,8 @@
 from collections.abc import Iterable, Iterator
 from operator import itemgetter
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
 from exdbsql.engine.txn.referenced_trees import ReferencedTree
 from exdbsql.schema.base.preemption import yielding
@@ -15,7 +15,7 @@ from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION
 
 def shrunk_references(
     before: ForeignKeyGraph, after: ForeignKeyGraph
-) -> Iterator[tuple[Reference, ReferencedTree, dict[TableStore, Table]]]:
+) -> Iterator[tuple[Reference, ReferencedTree, dict[StoredTable, Table]]]:
     """The references whose table has lost partitions, each with the former tree and those partitions."""
     former = {tree.root.id: tree for tree in before.trees.values()}
     for root, tree in sorted(after.trees.items(), key=lambda item: item[1].root.id):
@@ -24,7 +24,7 @@ def shrunk_references(
 
 
 def check_unreferenced(
-    reference: Reference, former: ReferencedTree, lost: dict[TableStore, Table], rows: Iterable[Row]
+    reference: Reference, former: ReferencedTree, lost: dict[StoredTable, Table], rows: Iterable[Row]
 ) -> None:
     """Raise 23503 if one of the rows references a value within the bounds of a lost partition."""
     for row in yielding(rows):

@@ -10,11 +10,11 @@ from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.ddl.definitions import SchemaChange
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.ddl.stores import altered_store, has_new_index_keys, indexes_for, new_store
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.staged_batch import Target, stage
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.staged_batch import Target, stage
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import Changes, changes_of
@@ -60,7 +60,7 @@ def needs_rehearsal(database: EngineState, catalog: PrivateCatalog) -> bool:
     return False
 
 
-def finish_conversion(database: EngineState, store: TableStore) -> None:
+def finish_conversion(database: EngineState, store: StoredTable) -> None:
     """Rewrite the inherited rows of a table in steps. A build would convert them all under the commit lock."""
     pacing = Pacing(database)
     for _ in range(store.count() // FEW_ROWS + 1):
@@ -117,7 +117,7 @@ class _Preparation:
     """The staged batches and the proofs of a commit."""
 
     def __init__(
-        self, database: EngineState, tables: SchemaChange, changes: Mapping[TableStore, Writes], known: Known
+        self, database: EngineState, tables: SchemaChange, changes: Mapping[StoredTable, Writes], known: Known
     ) -> None:
         self._check = partial(check_ahead, database, tables.links, changes, known)
         self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
@@ -218,7 +218,7 @@ def _alter_tables(
     changed = {table.id for pair in changed_tables(dictionary, made) for table in pair if table is not None}
     tables.ids, tables.touched = applied.ids, sorted(changed.union(change.table_id for change in resolved.tables))
 
-    def verifies(old: TableStore, made: Dictionary, change: TableChange) -> bool:
+    def verifies(old: StoredTable, made: Dictionary, change: TableChange) -> bool:
         if database.in_cluster and not database.sends_keys:
             return True
         return is_origin and has_new_index_keys(old, made, change)
@@ -274,7 +274,7 @@ def verify_index_keys(
 
 def _verified_tables(
     database: EngineState, transaction: Transaction, resolved: ResolvedDdl, written: Mapping[int, Collection[Key]]
-) -> dict[int, TableStore]:
+) -> dict[int, StoredTable]:
     """The changed tables that have new index keys or written rows, with the rows that are committed now."""
     catalog, tables = transaction.catalog, {}
     assert catalog is not None

@@ -9,9 +9,9 @@ DDL of this node is excluded, because its transaction may have copied this node'
 from collections.abc import Iterator
 from functools import partial
 
-from exdbsql.engine.mvcc.batches import batches_of
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.batches import batches_of
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import check_first_committer
 from exdbsql.engine.txn.rebuilds import RowChange, key_change, moved_writes
@@ -56,11 +56,11 @@ def follow_remote_ddl(txn: Transaction) -> None:
         txn.move_snapshot()
 
 
-def _is_altered(store: TableStore, snapshot: int) -> bool:
+def _is_altered(store: StoredTable, snapshot: int) -> bool:
     return store.kind is not REPLICATED and (store.successor is not None or store.renamed_at > snapshot)
 
 
-def _replacements(store: TableStore) -> Iterator[tuple[TableStore, TableStore, RowChange | None]]:
+def _replacements(store: StoredTable) -> Iterator[tuple[StoredTable, StoredTable, RowChange | None]]:
     while store.successor is not None:
         yield store, *store.successor
         store = store.successor[0]
@@ -87,7 +87,7 @@ def _check_unchanged(txn: Transaction, overlay: Overlay) -> None:
                 raise constraints.write_conflict(newest, key, None)
 
 
-def _move(txn: Transaction, old: TableStore, new: TableStore, change: RowChange | None) -> None:
+def _move(txn: Transaction, old: StoredTable, new: StoredTable, change: RowChange | None) -> None:
     convert = partial(moved_writes, old, new, change=change)
     former, moved = txn.by_table[old], Overlay(new)
     moved.writes = convert(former.writes)  # type: ignore[assignment]  # the class of the writes stays

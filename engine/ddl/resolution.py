@@ -9,7 +9,7 @@ from operator import itemgetter
 
 from exdbsql.engine.ddl.definition_changes import checked_indexes
 from exdbsql.engine.ddl.new_columns import rows_without_values
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.altered_table import AlteredTable, CaughtUp
 from exdbsql.engine.txn.catalogs import PrivateCatalog

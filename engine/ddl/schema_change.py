@@ -14,7 +14,7 @@ from exdbsql.engine.ddl.layouts import layouts_after
 from exdbsql.engine.ddl.node_local_rows import carry_dots
 from exdbsql.engine.ddl.referenced_partitions import shrunk_references
 from exdbsql.engine.ddl.stores import Verifies, altered_store, indexes_for, new_store
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import Written, orphaned_values, validate_rows, violation_except
 from exdbsql.engine.txn.foreign_keys import Reference, Waivers
@@ -82,7 +82,7 @@ def prepare_schema_change(
 def _alter(
     database: SchemaOwner,
     schema_change: SchemaChange,
-    old: TableStore,
+    old: StoredTable,
     table: Table,
     change: TableChange,
     written: Written,

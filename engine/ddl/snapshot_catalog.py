@@ -11,9 +11,9 @@ from typing import NamedTuple
 
 from exdbsql.engine.ddl.inherited_indexes import inherited_indexes
 from exdbsql.engine.ddl.widening import keeps_values
-from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force
-from exdbsql.engine.mvcc.derived_rows import derived
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.derived_rows import derived
+from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, definitions_in_force
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.catalogs import SessionCatalog, no_temporary_tables
 from exdbsql.engine.txn.constraints import altered_table_conflict
@@ -32,13 +32,13 @@ from exdbsql.schema.types.wider_types import includes
 class Former(NamedTuple):
     """A replaced table, its dictionary, and the conversion of its rows."""
 
-    store: TableStore
+    store: StoredTable
     dictionary: Dictionary
     mapping: RowMapping
 
 
-def former_table(old: TableStore, before: Dictionary, table: Table, change: TableChange) -> Former | None:
-    """Return `TableStore.former`, or None if the conversion may fit only the newest rows."""
+def former_table(old: StoredTable, before: Dictionary, table: Table, change: TableChange) -> Former | None:
+    """Return `StoredTable.former`, or None if the conversion may fit only the newest rows."""
     mapping = change.mapping or (RowMapping.unchanged(table) if table == old.definition else None)
     if mapping is None or mapping.has_computed:
         return None
@@ -56,7 +56,7 @@ class SnapshotCatalog(SessionCatalog):
     def __init__(self, transaction: Transaction) -> None:
         super().__init__(transaction._database, no_temporary_tables())
         self.transaction = transaction
-        self._own: dict[str, tuple[object, TableStore]] = {}
+        self._own: dict[str, tuple[object, StoredTable]] = {}
 
     def add(self, names: Iterable[str]) -> None:
         """Make tables readable, or raise ConflictError. A new private table changes `dictionary`."""
@@ -85,7 +85,7 @@ def _state(catalog: Catalog, name: str) -> object:
     return catalog.tables.get(name), catalog.dictionary.tables.get(name), catalog.dictionary.indexes_of(name)
 
 
-def _at_snapshot(old: TableStore, table: Table, made: Dictionary, transaction: Transaction) -> TableStore:
+def _at_snapshot(old: StoredTable, table: Table, made: Dictionary, transaction: Transaction) -> StoredTable:
     mapping, before, snapshot = RowMapping.unchanged(table), made, transaction.snapshot
     while old.rebuilt_at > snapshot:
         if old.former is None or old.former.store in transaction.by_table:

@@ -7,16 +7,16 @@ from typing import Protocol
 from exdbsql.engine.builds.builder import Builder
 from exdbsql.engine.ddl.inherited_indexes import Inherited, inherited_indexes
 from exdbsql.engine.ddl.snapshot_catalog import former_table
+from exdbsql.engine.mvcc.base.derived_rows import without_keys
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.derived_rows import without_keys
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.index_inputs import is_functional, read_positions
-from exdbsql.engine.mvcc.inverted_index import with_companions
+from exdbsql.engine.mvcc.indexing.index_inputs import is_functional, read_positions
 from exdbsql.engine.mvcc.places import new_table
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.inverted_index import with_companions
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.rebuilds import (
     build_index,
     duplicate_key,
@@ -33,11 +33,11 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED, IndexDef, Table
 from exdbsql.schema.types.codec import pack
 
-Verifies = Callable[[TableStore, Dictionary, TableChange], bool]
+Verifies = Callable[[StoredTable, Dictionary, TableChange], bool]
 """Given a table, the new dictionary and the table's change: whether rows must fit its functional indexes."""
 
 
-def has_new_index_keys(old: TableStore, made: Dictionary, change: TableChange) -> bool:
+def has_new_index_keys(old: StoredTable, made: Dictionary, change: TableChange) -> bool:
     """Whether a table gets a functional index, or new values for one."""
     table = made.table_by_id(change.table_id)
     sources = () if change.mapping is None else change.mapping.sources
@@ -59,14 +59,14 @@ class StoreOwner(Protocol):
     in_cluster: bool
 
 
-def new_store(database: StoreOwner, table: Table) -> TableStore:
+def new_store(database: StoreOwner, table: Table) -> StoredTable:
     """An empty table for the next version, with the indexes of its constraints."""
     return new_table(table, database.head[0] + 1, sized=database.memory_limit is not None)
 
 
 def altered_store(
     database: StoreOwner,
-    old: TableStore,
+    old: StoredTable,
     before: Dictionary,
     table: Table,
     made: Dictionary,
@@ -74,7 +74,7 @@ def altered_store(
     written: Collection[Key],
     builder: Builder,
     verifies: Verifies,
-) -> tuple[TableStore, dict[str, Index]]:
+) -> tuple[StoredTable, dict[str, Index]]:
     """Return `old` or the table that replaces it, and its indexes.
 
     A replacement lacks the keys `written` by the same commit, whose old rows need not fit.
@@ -114,7 +114,7 @@ def altered_store(
     return store, store.indexes
 
 
-def _renamed_indexes(old: TableStore, table: Table, made: Dictionary, inherited: Inherited) -> dict[str, Index]:
+def _renamed_indexes(old: StoredTable, table: Table, made: Dictionary, inherited: Inherited) -> dict[str, Index]:
     """The indexes of a kept table that continue under another name."""
     if all(index is None or index.name == name for name, index in inherited.items()):
         return {}
@@ -124,8 +124,8 @@ def _renamed_indexes(old: TableStore, table: Table, made: Dictionary, inherited:
 
 
 def _inherit(
-    store: TableStore,
-    old: TableStore,
+    store: StoredTable,
+    old: StoredTable,
     made: Dictionary,
     mapping: RowMapping,
     without: Collection[Key],
@@ -147,8 +147,8 @@ def _inherit(
 
 
 def _fill(
-    store: TableStore,
-    old: TableStore,
+    store: StoredTable,
+    old: StoredTable,
     mapping: RowMapping,
     without: Collection[Key],
     has_new_keys: bool,
@@ -179,12 +179,12 @@ def _fill(
         raise ProtocolError(f"the new values of table {old.name} are incomplete")
 
 
-def _existing(old: TableStore, table: Table, keys: Collection[Key]) -> int:
+def _existing(old: StoredTable, table: Table, keys: Collection[Key]) -> int:
     return sum(row is not None for row in map(old.newest, former_keys(old.definition, table, keys)))
 
 
 def indexes_for(
-    store: TableStore,
+    store: StoredTable,
     table: Table,
     made: Dictionary,
     known: Mapping[str, Index] | None = None,

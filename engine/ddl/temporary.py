@@ -14,8 +14,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.ddl.private_catalog import execute_privately
-from exdbsql.engine.mvcc.definition_compiler import compiler
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.definition_compiler import compiler
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.catalogs import (
     NO_DEFINITIONS,
     PrivateCatalog,
@@ -268,7 +268,7 @@ def _beside_permanent(before: PrivateCatalog, statement: DdlStatement, below: Di
     return replace(before, base=own, dictionary=own)
 
 
-def rows_to_forget(temporary: PrivateCatalog) -> list[TableStore]:
+def rows_to_forget(temporary: PrivateCatalog) -> list[StoredTable]:
     """The tables that a commit empties.
 
     Raises:

@@ -7,7 +7,7 @@ from exdbsql.engine.ddl.own_writes import change_counts, has_client_writes
 from exdbsql.engine.ddl.padded_columns import keeping_padding, stores_padding, trimming_steps
 from exdbsql.engine.ddl.private_catalog import execute_privately
 from exdbsql.engine.ddl.temporary import after_permanent_ddl, execute_temporary, for_temporary, without_objects
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.rebuilds import compiles_current_values
@@ -71,7 +71,7 @@ def _execute(database: EngineState, transaction: Transaction, statement: DdlStat
 
 
 def private_catalog_of(
-    database: EngineState, transaction: Transaction, used: Iterable[TableStore] = ()
+    database: EngineState, transaction: Transaction, used: Iterable[StoredTable] = ()
 ) -> PrivateCatalog:
     """Return the transaction's catalog, or a new one. ConflictError says that it would lack a table that is `used`."""
     if transaction.catalog is not None:
@@ -82,7 +82,7 @@ def private_catalog_of(
         return PrivateCatalog(base, base, database.tables_by_id, graph=database.links)
 
 
-def _check_used_tables(stores: list[TableStore]) -> None:
+def _check_used_tables(stores: list[StoredTable]) -> None:
     """From its first DDL on, a table that is not among the transaction's own counts as dropped by itself, and what
     it wrote there with it.
     """

@@ -9,9 +9,9 @@ from itertools import chain
 from typing import Final
 
 from exdbsql.engine.ddl.transactional import private_catalog_of
-from exdbsql.engine.mvcc.batches import CACHED_ROWS, batches_of
-from exdbsql.engine.mvcc.memory import ROW_BYTES
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.batches import CACHED_ROWS, batches_of
+from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.foreign_keys import relinked
 from exdbsql.engine.txn.large.spilling import must_spill, review, spill_table
@@ -29,7 +29,7 @@ FEW_ROWS: Final = 1000
 """Deleting this many rows is cheaper than replacing the table, which outdates its plans."""
 
 
-def replaceable(database: EngineState, transaction: Transaction, stores: Collection[TableStore]) -> list[TableStore]:
+def replaceable(database: EngineState, transaction: Transaction, stores: Collection[StoredTable]) -> list[StoredTable]:
     """Return the tables of one TRUNCATE that `replace_by_empty` should empty. The others need a deletion of each row.
 
     An exchange needs a tombstone for each DISTRIBUTED row. In a cluster, an entry would empty a LOCAL table on all nodes.
@@ -49,7 +49,7 @@ def replaceable(database: EngineState, transaction: Transaction, stores: Collect
     return found
 
 
-def replace_by_empty(database: EngineState, transaction: Transaction, stores: list[TableStore], role: str) -> None:
+def replace_by_empty(database: EngineState, transaction: Transaction, stores: list[StoredTable], role: str) -> None:
     """Give the transaction empty tables in the place of these. Its earlier writes stay behind with them."""
     catalog = private_catalog_of(database, transaction, stores)
     made = replace(
@@ -77,7 +77,7 @@ def replace_by_empty(database: EngineState, transaction: Transaction, stores: li
     transaction.catalog = replace(after, graph=relinked(catalog.graph, made, replaced, after.store_of))
 
 
-def delete_each_row(database: EngineState, transaction: Transaction, store: TableStore) -> None:
+def delete_each_row(database: EngineState, transaction: Transaction, store: StoredTable) -> None:
     """Write a deletion of each row that the transaction sees. Very many deletions spill."""
     overlay = transaction.by_table.get(store)
     if must_spill(database, store.definition, store.count() * ROW_BYTES):

@@ -24,7 +24,7 @@ from exdbsql.engine.durability.replay_cost import ReplayCost
 from exdbsql.engine.durability.space_schedule import SpaceSchedule
 from exdbsql.engine.durability.stored_checks import stored_checks
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog
-from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.placement.sizes import resident_bytes
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.locks import new_lock

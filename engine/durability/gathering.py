@@ -8,12 +8,12 @@ from collections.abc import Callable, Collection, Iterable
 from itertools import islice
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.advisory_work import advisory, size_estimate
-from exdbsql.engine.mvcc.gc_tuning import untrack_rows
-from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, rows_size_function
-from exdbsql.engine.mvcc.sharing import BATCH_ROWS
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.advisory_work import advisory, size_estimate
+from exdbsql.engine.mvcc.base.gc_tuning import untrack_rows
+from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, rows_size_function
+from exdbsql.engine.mvcc.base.sharing import BATCH_ROWS
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.write_set import rows_by_key
 from exdbsql.schema.types.column_batches import BY_COLUMN
@@ -29,12 +29,12 @@ class Gathering:
 
     def __init__(self, database: EngineState) -> None:
         self._database = database
-        self._writes: dict[TableStore, dict[Key, Row | None]] = {}
-        self._batches: dict[TableStore, tuple[list[Key], list[Row | None]]] = {}
+        self._writes: dict[StoredTable, dict[Key, Row | None]] = {}
+        self._batches: dict[StoredTable, tuple[list[Key], list[Row | None]]] = {}
         self._size = 0
-        self._sizers: dict[TableStore, Callable[[Iterable[Row]], int]] = {}
+        self._sizers: dict[StoredTable, Callable[[Iterable[Row]], int]] = {}
 
-    def add(self, store: TableStore, keys: Any, rows: Collection[Any]) -> int:
+    def add(self, store: StoredTable, keys: Any, rows: Collection[Any]) -> int:
         """Add decoded keys and the row of each or None, or `BY_COLUMN` and batches. Return the number of rows."""
         if keys == BY_COLUMN:
             return self._add_columns(store, rows)
@@ -51,7 +51,7 @@ class Gathering:
             self._end_batch(store)
         return len(rows)
 
-    def _add_columns(self, store: TableStore, batches: Iterable[bytes]) -> int:
+    def _add_columns(self, store: StoredTable, batches: Iterable[bytes]) -> int:
         self._end_batch(store)
         count = 0
         for batch in batches:
@@ -62,17 +62,17 @@ class Gathering:
             count += len(rows)
         return count
 
-    def _end_batch(self, store: TableStore) -> None:
+    def _end_batch(self, store: StoredTable) -> None:
         if store in self._batches:
             self._merge(store, *self._batches.pop(store))
 
-    def _merge(self, store: TableStore, keys: Collection[Key], rows: Collection[Any]) -> None:
+    def _merge(self, store: StoredTable, keys: Collection[Key], rows: Collection[Any]) -> None:
         writes = rows_by_key(keys, rows, store)
         if self._writes.setdefault(store, writes) is not writes:
             self._writes[store].update(writes)
         self._make_room(store, rows)
 
-    def _make_room(self, store: TableStore, added: Collection[Row | None]) -> None:
+    def _make_room(self, store: StoredTable, added: Collection[Row | None]) -> None:
         placement = self._database.placement
         if not placement.allows_disk(store.definition):
             return
@@ -81,7 +81,7 @@ class Gathering:
             self._publish_merged()
 
     @size_estimate
-    def _sampled_size(self, store: TableStore, rows: Collection[Row | None]) -> int:
+    def _sampled_size(self, store: StoredTable, rows: Collection[Row | None]) -> int:
         size_of = self._sizers.get(store) or self._sizers.setdefault(store, rows_size_function(store.definition))
         step = 1 + len(rows) // _SAMPLED_ROWS
         return size_of(filter(None, islice(rows, 0, None, step))) * step

@@ -25,11 +25,11 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.table_reader import pinned_chunks, row_chunks, rows_per_chunk
-from exdbsql.engine.mvcc.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.disk.dots import open_dots, saved_dots, space_of_dots
 from exdbsql.engine.mvcc.disk.store import disk_store, open_saved
-from exdbsql.engine.mvcc.dot_blocks import Block, dots_in
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
+from exdbsql.engine.mvcc.dots.dot_moves import open_dots, saved_dots, space_of_dots
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import key_from_wire
 from exdbsql.schema.base.knowledge import Knowledge
@@ -51,7 +51,7 @@ BYTES: Final = 1 << 20
 ALL: Final = frozenset(TableKind)
 OWN: Final = frozenset({TableKind.LOCAL, TableKind.DISTRIBUTED})
 
-_Numbered = tuple[TableStore, Iterable[tuple[int, Block]], Knowledge, dict[int, int], list[Any]]
+_Numbered = tuple[StoredTable, Iterable[tuple[int, Block]], Knowledge, dict[int, int], list[Any]]
 
 
 def image(
@@ -101,7 +101,7 @@ def image(
 def _chunks(
     transaction: Transaction,
     heads: Iterable[bytes],
-    stores: Iterable[TableStore],
+    stores: Iterable[StoredTable],
     numbered: Iterable[_Numbered],
     sequences: list[tuple[int, int]],
     by_column: bool,
@@ -126,7 +126,7 @@ def _chunks(
         transaction.end()
 
 
-def _all_rows(transaction: Transaction, stores: Iterable[TableStore], by_column: bool) -> Iterator[tuple[bytes, int]]:
+def _all_rows(transaction: Transaction, stores: Iterable[StoredTable], by_column: bool) -> Iterator[tuple[bytes, int]]:
     """Tables on disk come last, after the transaction has ended, so that commits keep no versions meanwhile."""
     pinned = []
     for store in stores:

@@ -6,8 +6,8 @@ from typing import Any, Final
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.record_file import RecordFile
 from exdbsql.engine.log.redo import SPILLED
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
 _CHANGES_AT: Final = {"rows": 2, "resolved": 3, "prepared": 3}
@@ -22,7 +22,7 @@ class Parts:
     expected: int
     _writes: SpilledWrites | None = None
 
-    def writes(self, store: TableStore | None) -> SpilledWrites:
+    def writes(self, store: StoredTable | None) -> SpilledWrites:
         """Return the writes, for their table if it exists already. Raises ValueError if some are missing."""
         if self._writes is None:
             self._writes = SpilledWrites(self.disk, store)

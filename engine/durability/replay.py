@@ -13,12 +13,13 @@ from exdbsql.engine.durability.gathering import Gathering
 from exdbsql.engine.durability.logged_parts import LoggedParts, Parts
 from exdbsql.engine.log.redo import SPILLED, take_in
 from exdbsql.engine.log.unapplied import cannot_apply
-from exdbsql.engine.mvcc.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.empty_stack import with_room
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import DotRun, StoreDots
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.empty_stack import with_room
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.dots.version_vectors import DotRun
+from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes, PreparedCommit, reserve
 from exdbsql.engine.txn.ddl_parts import with_parts
 from exdbsql.engine.txn.foreign_key_checks import Written
@@ -116,7 +117,7 @@ class Replay:
             prepared.reserved_in = reserve(made, prepared, database.links)
         return prepared
 
-    def _store(self, table_id: int) -> TableStore:
+    def _store(self, table_id: int) -> StoredTable:
         return self._database.tables_by_id[table_id]
 
     def _row(self, _: int, table_id: int, key: Any, row: Row | None) -> None:
@@ -185,7 +186,7 @@ class Replay:
     def _written(self, changes: Sequence[Any]) -> Written:
         return {table_id: self._writes(keys, rows) for table_id, keys, rows in changes}
 
-    def _writes(self, keys: Any, rows: Any, store: TableStore | None = None) -> Writes:
+    def _writes(self, keys: Any, rows: Any, store: StoredTable | None = None) -> Writes:
         return rows.writes(store) if isinstance(rows, Parts) else rows_by_key(keys, rows, store)
 
     def _dots(self, dots: Sequence[Any], changes: Changes) -> list[StoreDots]:

@@ -9,10 +9,10 @@ from time import thread_time
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from exdbsql.engine.mvcc.advisory_work import advisory
-from exdbsql.engine.mvcc.catalog import Definitions
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.advisory_work import advisory
+from exdbsql.engine.mvcc.tables.catalog import Definitions
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.model.changed_objects import changed_tables
 
@@ -65,14 +65,14 @@ class ReplayCost:
         """The time to load a checkpoint of the current state, which includes building all indexes."""
         return sum(map(self._table_load_s, self._database.stores()))
 
-    def _table_load_s(self, store: TableStore) -> float:
+    def _table_load_s(self, store: StoredTable) -> float:
         if store.is_on_disk and self._saves_disk():
             return CHANGE_S
         indexes_s = sum(self._row_s.get(index.disposal, ROW_S) for index in list(store.indexes.values()))
         return CHANGE_S + store.count() * (ROW_S + indexes_s)
 
 
-def _expression_s(index: Index, store: TableStore) -> float:
+def _expression_s(index: Index, store: StoredTable) -> float:
     """The least time that the index's expressions and terms take for one of a few rows."""
     times: list[float] = []
     for row in store.sample(SAMPLE_ROWS):

@@ -32,10 +32,11 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
 from exdbsql.engine.log.wal import WriteAheadLog
-from exdbsql.engine.mvcc.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.version_vectors import DotRun, Dots, StoreDots
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.dots.version_vectors import DotRun, Dots
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
 from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.errors import OperationalError
@@ -45,15 +46,15 @@ from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches, suits_c
 from exdbsql.schema.types.long_arrays import unpack_changes
 
 if TYPE_CHECKING:
-    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.mvcc.tables.table import StoredTable
 
 SPILLED: Final = 3
 _UNSYNCED_PARTS: Final = 32
 """The sync of another commit must not have to write more."""
 
-LoggedChanges: TypeAlias = "Sequence[tuple[TableStore, Mapping[Key, Row | None]]]"
+LoggedChanges: TypeAlias = "Sequence[tuple[StoredTable, Mapping[Key, Row | None]]]"
 Vector: TypeAlias = Mapping[int, int]
-Merge: TypeAlias = "tuple[TableStore, Knowledge, Vector, Sequence[Key], ConflictLog]"
+Merge: TypeAlias = "tuple[StoredTable, Knowledge, Vector, Sequence[Key], ConflictLog]"
 """The arguments of `take_in` for a table."""
 
 
@@ -81,7 +82,7 @@ class Redo:
         self.sequences_end = 0
         self._ahead: dict[int, int] = {}  # by number, the segment that has all its parts
 
-    def keeps(self, store: "TableStore") -> bool:
+    def keeps(self, store: "StoredTable") -> bool:
         """Whether changes of this table are written here."""
         is_in_cluster_log = store.kind is TableKind.REPLICATED and self._database.in_cluster
         return not (is_in_cluster_log or store.definition.is_temporary)
@@ -174,7 +175,7 @@ class Redo:
             self._write(["sequence", sequence_id, upcoming])
             self.sequences_end = self.written
 
-    def tombstones(self, store: "TableStore", known_to_all: Vector) -> None:
+    def tombstones(self, store: "StoredTable", known_to_all: Vector) -> None:
         """Log the removal of the tombstones that this vector covers."""
         self._write(["tombstones", self._database.head[1], store.definition.id, _pairs(known_to_all)])
 

@@ -9,11 +9,11 @@ from collections.abc import Iterator, Sized
 from contextlib import contextmanager
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.atomic import last_of
-from exdbsql.engine.mvcc.gc_tuning import untrack
-from exdbsql.engine.mvcc.memory_store import MemoryStore
-from exdbsql.engine.mvcc.scan_cache import forget
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.atomic import last_of
+from exdbsql.engine.mvcc.base.gc_tuning import untrack
+from exdbsql.engine.mvcc.memory.scan_cache import forget
+from exdbsql.engine.mvcc.memory.store import MemoryStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 
 FREE_AT_ONCE: Final = 100_000
 """The number of references that one call drops."""
@@ -22,7 +22,7 @@ FREE_AT_ONCE: Final = 100_000
 class Garbage:
     """What the installation of an exchange leaves behind in one table."""
 
-    def __init__(self, table: TableStore) -> None:
+    def __init__(self, table: StoredTable) -> None:
         assert isinstance(table.storage, MemoryStore)
         self._store = table.storage
         self._chains: object = None

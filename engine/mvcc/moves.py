@@ -15,17 +15,17 @@ from itertools import chain, islice
 from typing import Final
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc import history
+from exdbsql.engine.mvcc.base.disposal import Disposal
+from exdbsql.engine.mvcc.base.gc_tuning import untrack_each
+from exdbsql.engine.mvcc.base.versions import Key, Row, links, row_at
 from exdbsql.engine.mvcc.builds.slices import untracked_list
 from exdbsql.engine.mvcc.disk.contents import Contents
-from exdbsql.engine.mvcc.disk.dots import DotsMove, move_dots
 from exdbsql.engine.mvcc.disk.store import DiskStore
-from exdbsql.engine.mvcc.disposal import Disposal
-from exdbsql.engine.mvcc.gc_tuning import untrack_each
-from exdbsql.engine.mvcc.memory_store import MemoryStore
-from exdbsql.engine.mvcc.storage import Storage
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row, links, row_at
+from exdbsql.engine.mvcc.dots.dot_moves import DotsMove, move_dots
+from exdbsql.engine.mvcc.memory import history
+from exdbsql.engine.mvcc.memory.store import MemoryStore
+from exdbsql.engine.mvcc.tables.storage import Storage
+from exdbsql.engine.mvcc.tables.table import StoredTable
 
 STEP_ROWS: Final = 300
 
@@ -37,11 +37,11 @@ class Move(ABC):
         done: the number of rows that were copied.
     """
 
-    def __init__(self, store: TableStore, keys: Iterable[Key]) -> None:
+    def __init__(self, store: StoredTable, keys: Iterable[Key]) -> None:
         self.store, self._old = store, store.storage
         self.done = self._size = 0
         self._indexes = store.secondary_indexes()
-        self._journal = store._new_journal()
+        self._journal = store.new_journal()
         self._is_broken = False
         self._keys: Iterator[Key] = iter(keys)
 
@@ -49,7 +49,7 @@ class Move(ABC):
     def is_lost(self) -> bool:
         """Whether a step has failed, or the table has changed in a way that the journal does not tell."""
         store = self.store
-        has_changed = not self._journal.follows(store._followed()) or self._indexes != store.secondary_indexes()
+        has_changed = not self._journal.follows(store.followed()) or self._indexes != store.secondary_indexes()
         return bool(self._is_broken or store.dropped or has_changed)
 
     def step(self) -> bool:
@@ -96,8 +96,8 @@ class MoveToDisk(Move):
 
     _old: MemoryStore
 
-    def __init__(self, store: TableStore, disk: Disk) -> None:
-        super().__init__(store, untracked_list(store._followed()))
+    def __init__(self, store: StoredTable, disk: Disk) -> None:
+        super().__init__(store, untracked_list(store.followed()))
         self._contents = Contents(store, disk)
         self._dots = None if store.distributed is None else DotsMove(store.distributed, disk)
 
@@ -141,7 +141,7 @@ class MoveToMemory(Move):
 
     _old: DiskStore
 
-    def __init__(self, store: TableStore) -> None:
+    def __init__(self, store: StoredTable) -> None:
         super().__init__(store, store.rows_at())
         self._rows: dict[Key, Row] = {}
         self._entries = {index: index.new_entries(is_ordered=True) for index in self._indexes}
@@ -173,7 +173,7 @@ class MoveToMemory(Move):
         return new
 
 
-def is_settled(store: TableStore) -> bool:
+def is_settled(store: StoredTable) -> bool:
     """Whether no build follows a table, and no snapshot reads an earlier place or generation of it."""
     storage = store.storage
     has_past = isinstance(storage, DiskStore) and (storage._contents.has_past or storage._moved_at is not None)

@@ -4,32 +4,34 @@ from collections.abc import Callable, Mapping
 from functools import partial
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.borrowed_store import BorrowedStore, BorrowedTable
-from exdbsql.engine.mvcc.disk.dots import move_dots
+from exdbsql.engine.mvcc.base.projection import Projection
 from exdbsql.engine.mvcc.disk.row_cache import cache_of
 from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
 from exdbsql.engine.mvcc.disk.successors import borrow
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.memory_store import MemoryStore
-from exdbsql.engine.mvcc.projection import Projection
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots
+from exdbsql.engine.mvcc.dots.dot_moves import move_dots
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
+from exdbsql.engine.mvcc.memory.borrowed_store import BorrowedStore, BorrowedTable
+from exdbsql.engine.mvcc.memory.store import MemoryStore
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.model.table import Table
 
 
-def new_table(definition: Table, version: int, disk: Disk | None = None, *, sized: bool = False) -> TableStore:
+def new_table(definition: Table, version: int, disk: Disk | None = None, *, sized: bool = False) -> StoredTable:
     """Return an empty table on a disk, or in memory for None."""
-    table = TableStore(definition, version, MemoryStore if disk is None else partial(DiskStore, disk=disk), sized=sized)
+    table = StoredTable(
+        definition, version, MemoryStore if disk is None else partial(DiskStore, disk=disk), sized=sized
+    )
     move_dots(table.distributed, disk)
     return table
 
 
-def place_on_disk(table: TableStore, disk: Disk) -> None:
+def place_on_disk(table: StoredTable, disk: Disk) -> None:
     """Put an empty table that nobody reads yet on a disk."""
     table.use(DiskStore(table, disk))
 
 
-def reset_dots(table: TableStore) -> Dots:
+def reset_dots(table: StoredTable) -> Dots:
     """Give a DISTRIBUTED table new, empty dots in the place of its rows."""
     dots = table.distributed = Dots()
     move_dots(dots, table.storage.disk)
@@ -38,11 +40,11 @@ def reset_dots(table: TableStore) -> Dots:
 
 def borrowed_table(
     definition: Table,
-    origin: TableStore,
+    origin: StoredTable,
     snapshot: int,
     projection: Projection,
-    add_indexes: Callable[[TableStore], Mapping[Index, Index]],
-) -> TableStore:
+    add_indexes: Callable[[StoredTable], Mapping[Index, Index]],
+) -> StoredTable:
     """Return a read-only table that shows the rows of an open snapshot under another definition, without a copy.
 
     `add_indexes` gives the table its indexes, and returns the index of `origin` for those that can read its entries.
@@ -57,7 +59,7 @@ def borrowed_table(
     return table
 
 
-def frozen_copy(table: TableStore, version: int) -> TableStore:
+def frozen_copy(table: StoredTable, version: int) -> StoredTable:
     """Return a table for reading the newest rows by key. The caller holds the commit lock."""
     copy = new_table(table.definition, version, table.storage.disk, sized=table.size_of is not None)
     if isinstance(store := table.storage, DiskStore):

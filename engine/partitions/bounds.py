@@ -9,9 +9,9 @@ from functools import lru_cache
 from operator import itemgetter
 from typing import Any, Final, TypeVar
 
-from exdbsql.engine.mvcc.definition_compiler import compiler
-from exdbsql.engine.mvcc.keys import canonical
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.keys import canonical
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import ancestors_of, key_as_index, partitions_of

@@ -1,12 +1,12 @@
 """Matches the indexes of the tables in a partition tree by their definitions. The name None is a primary key."""
 
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.tree import PartitionTree
 
 Signatures = dict[str | None, tuple[object, ...]]
 
 
-def signatures(store: TableStore) -> Signatures:
+def signatures(store: StoredTable) -> Signatures:
     """A value for each usable index. Indexes with equal values serve the same access paths."""
     found: Signatures = {} if store.primary is None else {None: store.primary.columns}
     for name, index in store.indexes.items():
@@ -16,7 +16,7 @@ def signatures(store: TableStore) -> Signatures:
     return found
 
 
-def common_signatures(tree: PartitionTree, root: TableStore) -> Signatures:
+def common_signatures(tree: PartitionTree, root: StoredTable) -> Signatures:
     """The indexes that all leaves have. Each has its name in the root, or else in the first leaf."""
     if not tree.leaves:
         return signatures(root)
@@ -30,7 +30,7 @@ def common_signatures(tree: PartitionTree, root: TableStore) -> Signatures:
     return found
 
 
-def counterparts(wanted: Signatures, store: TableStore) -> dict[str | None, str | None]:
+def counterparts(wanted: Signatures, store: StoredTable) -> dict[str | None, str | None]:
     """The name in a store of each of the wanted indexes that it has."""
     own = {one: name for name, one in signatures(store).items()}
     return {name: own[one] for name, one in wanted.items() if one in own}

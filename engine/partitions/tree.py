@@ -6,10 +6,10 @@ from collections.abc import Callable
 from typing import Any
 from weakref import WeakValueDictionary
 
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.storage import PLACES
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.catalog import Catalog
+from exdbsql.engine.mvcc.tables.storage import PLACES
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import Bounds, bounds_of, key_reader, projection
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
@@ -28,7 +28,7 @@ class Leaf:
 
     number: int
     table: Table
-    store: TableStore
+    store: StoredTable
     to_root: Callable[[Row], Row] | None
     from_root: Callable[[Row], Row] | None
     path: tuple[int, ...]

@@ -16,11 +16,11 @@ from exdbsql.engine.builds.pacing import Pacing
 from exdbsql.engine.disk.binding import HAS_ROCKSDB, INSTALLING, require_rocksdb
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.mvcc.advisory_work import advisory
-from exdbsql.engine.mvcc.disk.dots import move_dots
+from exdbsql.engine.mvcc.base.advisory_work import advisory
+from exdbsql.engine.mvcc.dots.dot_moves import move_dots
 from exdbsql.engine.mvcc.moves import STEP_ROWS, Move, MoveToDisk, MoveToMemory, is_settled
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
@@ -49,12 +49,12 @@ class Tables(Protocol):
     head: tuple[int, int]
     memory_limit: int | None
     memory_used: int
-    unpruned: dict[TableStore, None]
-    converting: dict[TableStore, None]
-    installing: frozenset[TableStore]
+    unpruned: dict[StoredTable, None]
+    converting: dict[StoredTable, None]
+    installing: frozenset[StoredTable]
     advance_installation: Callable[[], object]
 
-    def stores(self) -> list[TableStore]:
+    def stores(self) -> list[StoredTable]:
         """The permanent tables."""
 
     @property
@@ -83,7 +83,7 @@ class Placement:
         self.rows_until_review = 0
         self._rows_left = 0
         """The rest of a countdown that DDL on empty tables has cut short."""
-        self.moves: dict[TableStore, Move] = {}
+        self.moves: dict[StoredTable, Move] = {}
         self._stepping = new_lock()
         self._sizes: dict[int, tuple[int, int]] = {}
         self._mover = Task("mover", self._move_next, database.supervisor)
@@ -118,7 +118,7 @@ class Placement:
             return option == "disk"
         return sum(self._in_memory().values()) + more_bytes > budget
 
-    def _in_memory(self) -> dict[TableStore, int]:
+    def _in_memory(self) -> dict[StoredTable, int]:
         """Return the sizes of the tables in memory. Only those that have changed are measured again."""
         found, known = {}, {}
         for store in self._database.stores():
@@ -129,7 +129,7 @@ class Placement:
         self._sizes = known
         return found
 
-    def _surplus(self, sizes: Mapping[TableStore, int], room: float) -> list[TableStore]:
+    def _surplus(self, sizes: Mapping[StoredTable, int], room: float) -> list[StoredTable]:
         """Return the largest tables, without which the others fit."""
         found, excess = [], sum(sizes.values()) - room
         for store in sorted(sizes, key=sizes.__getitem__, reverse=True) if excess > 0 else ():
@@ -138,7 +138,7 @@ class Placement:
                 excess -= sizes[store]
         return found
 
-    def _is_misplaced(self, store: TableStore) -> bool:
+    def _is_misplaced(self, store: StoredTable) -> bool:
         """Whether an option wants a table elsewhere. A table that exceeds the memory limit stays on disk."""
         option, database = self.option_of(store.definition), self._database
         if not store.is_on_disk:
@@ -149,7 +149,7 @@ class Placement:
 
     # Reviews, under the commit lock
 
-    def review(self, changes: Sequence[tuple[TableStore, Writes]] = ()) -> None:
+    def review(self, changes: Sequence[tuple[StoredTable, Writes]] = ()) -> None:
         """Make room for a commit that has not changed anything yet."""
         self.place(store for store, _ in changes if store.definition.id in SYSTEM_TABLES)  # No DDL places them.
         rows_left, self._rows_left, self.rows_until_review = self._rows_left, 0, REVIEW_ROWS
@@ -163,8 +163,8 @@ class Placement:
 
     @advisory("review the sizes of the tables", dict)
     def _sizes_after(
-        self, changes: Sequence[tuple[TableStore, Writes]], budget: int, rows_left: int
-    ) -> dict[TableStore, int]:
+        self, changes: Sequence[tuple[StoredTable, Writes]], budget: int, rows_left: int
+    ) -> dict[StoredTable, int]:
         """Return the sizes in memory after a commit. Wide rows bring the next review forward.
 
         A commit that fits in `rows_left` resumes that countdown, and gets only the sizes of its own tables. Otherwise
@@ -182,7 +182,7 @@ class Placement:
         self.rows_until_review = rows_left
         return sizes
 
-    def place(self, stores: Iterable[TableStore]) -> None:
+    def place(self, stores: Iterable[StoredTable]) -> None:
         """Follow the options of tables that were just created or altered."""
         self._rows_left, self.rows_until_review = max(self._rows_left, self.rows_until_review), 0
         for store in stores:
@@ -200,25 +200,25 @@ class Placement:
             else:
                 self._start_mover()
 
-    def _try_now(self, store: TableStore) -> None:
+    def _try_now(self, store: StoredTable) -> None:
         try:
             if monotonic() >= self._retry_at and self._is_published(store):
                 self.move_now(store)
         except DiskError as error:
             self._give_up(store, error)
 
-    def _is_published(self, store: TableStore) -> bool:
+    def _is_published(self, store: StoredTable) -> bool:
         """False while an exchange installs rows under a future version."""
         return store not in self._database.installing and store.changed_at <= self._database.head[0] + 2
 
-    def _give_up(self, store: TableStore, error: DiskError) -> None:
+    def _give_up(self, store: StoredTable, error: DiskError) -> None:
         self._retry_at = monotonic() + _AFTER_FAILURE_S
         if not self._is_closed:
             log.warning('cannot move table "%s": %s', bare_name(store.name), error)
 
     # Moves
 
-    def move_now(self, store: TableStore) -> None:
+    def move_now(self, store: StoredTable) -> None:
         """Have a table on disk. The caller holds the commit lock."""
         if not store.is_on_disk:
             while store in self._database.installing:
@@ -227,7 +227,7 @@ class Placement:
                 move = self.moves.pop(store, None)
             self._finish(MoveToDisk(store, self._database.disk) if move is None or move.is_lost else move)
 
-    def move_to_disk(self, store: TableStore) -> None:
+    def move_to_disk(self, store: StoredTable) -> None:
         """Have a table on disk, beside commits. The caller holds no lock."""
         while not (store.is_on_disk or store.dropped or self._is_closed):
             self._run(self.move_steps(store))
@@ -238,7 +238,7 @@ class Placement:
             for _ in steps:
                 pacing.pause()
 
-    def move_steps(self, store: TableStore, to_disk: bool = True) -> Generator[int, None, None]:
+    def move_steps(self, store: StoredTable, to_disk: bool = True) -> Generator[int, None, None]:
         """Try to move a table in short steps, between which no lock is held. DDL on the table ends the attempt."""
         database = self._database
         while store in database.installing:

@@ -4,23 +4,23 @@ from collections.abc import Iterable, Sequence
 from itertools import islice
 from typing import Final
 
-from exdbsql.engine.mvcc.advisory_work import size_estimate
-from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, rows_size_function
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.advisory_work import size_estimate
+from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, rows_size_function
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 
 _SAMPLED_ROWS: Final = 32
 _DOT_BYTES: Final = 180
 
 
 @size_estimate
-def _extrapolated(store: TableStore, sample: Sequence[Row], count: int) -> int:
+def _extrapolated(store: StoredTable, sample: Sequence[Row], count: int) -> int:
     return rows_size_function(store.definition)(sample) * count // len(sample) if sample else 0
 
 
 @size_estimate
-def bytes_in_memory(store: TableStore) -> int:
+def bytes_in_memory(store: StoredTable) -> int:
     """Estimate what a table takes in memory, or would take there."""
     count = store.count()
     rows = store.size or _extrapolated(store, store.sample(_SAMPLED_ROWS) if count else (), count)
@@ -29,12 +29,12 @@ def bytes_in_memory(store: TableStore) -> int:
     return rows + sum(count * KEY_ENTRY_BYTES if store.is_on_disk else one.size() for one in store.indexes.values())
 
 
-def resident_bytes(stores: Iterable[TableStore]) -> int:
+def resident_bytes(stores: Iterable[StoredTable]) -> int:
     """Estimate what some tables take in memory now."""
     return sum(bytes_in_memory(store) for store in stores if not store.is_on_disk)
 
 
-def added_bytes(store: TableStore, writes: Writes) -> int:
+def added_bytes(store: StoredTable, writes: Writes) -> int:
     """Estimate what the new rows of a commit would take in memory."""
     first = list(islice(writes.items(), _SAMPLED_ROWS))
     new = [row for key, row in first if row is not None and store.newest(key) is None]

@@ -8,7 +8,7 @@ from dataclasses import replace
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.query.codegen.change_steps import final_checks, has_one_row, queues_events
 from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.ir.expressions import Column, Expr, Param, ParamList

@@ -9,8 +9,8 @@ from sys import getsizeof
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
 from exdbsql.engine.ddl.table_locks import locks_of_change
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.catalog import Catalog
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.batches import compile_batch
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder import literal_lists
@@ -344,7 +344,7 @@ def _is_timed(bound: BoundStatement, database: Catalog) -> bool:
     return _has_effects(bound, database) or reads_settings(bound.query)
 
 
-def _bounding_stores(bound: BoundStatement, database: Catalog) -> list[TableStore] | None:
+def _bounding_stores(bound: BoundStatement, database: Catalog) -> list[StoredTable] | None:
     tables = bounding_tables(bound.query)
     return None if tables is None else list(map(database.table, tables))
 

@@ -10,10 +10,10 @@ from random import Random
 from typing import Any, Final, NamedTuple
 from weakref import WeakKeyDictionary
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.sorted_set import Bound
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.sorted_set import Bound
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 
 SAMPLE_ROWS: Final = 200
 _STALE_SHARE: Final = 10
@@ -32,11 +32,11 @@ class Histograms(NamedTuple):
     entries: WeakKeyDictionary[Index, list[Any]]
 
 
-_known: Final[WeakKeyDictionary[TableStore, Histograms]] = WeakKeyDictionary()
+_known: Final[WeakKeyDictionary[StoredTable, Histograms]] = WeakKeyDictionary()
 
 
 def histograms_of(
-    store: TableStore, leaves: Sequence[TableStore] = (), sample: Callable[[int], list[Row]] | None = None
+    store: StoredTable, leaves: Sequence[StoredTable] = (), sample: Callable[[int], list[Row]] | None = None
 ) -> Histograms:
     """Return the present statistics of a table. A partitioned one needs its `leaves`, and the function for a `sample`."""
     changes, size, known = 0, 0, _known.get(store)

@@ -9,7 +9,7 @@ from functools import partial
 from itertools import chain, islice
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.query.prepared import PreparedStatement
 from exdbsql.engine.query.runtime.pipelines import in_turn

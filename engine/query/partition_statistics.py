@@ -7,8 +7,8 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Any
 
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.partitions.indexes import Signatures, common_signatures, counterparts, signatures
 from exdbsql.engine.partitions.tree import PartitionTree, tree_of
 from exdbsql.engine.query.binder.index_matching import BoundIndex, bound_index

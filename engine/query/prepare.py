@@ -17,8 +17,8 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, TypeVar
 
-from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force
-from exdbsql.engine.mvcc.definition_compiler import register_compiler
+from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, definitions_in_force
+from exdbsql.engine.mvcc.tables.definition_compiler import register_compiler
 from exdbsql.engine.query.bind_statement import result_columns
 from exdbsql.engine.query.compilation import Given, Source, compile_source
 from exdbsql.engine.query.definitions.compiler import COMPILER, view_resolver

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.tree import PartitionTree
 from exdbsql.engine.query.batches import Batch
 from exdbsql.engine.query.codegen.partition_locks import LocksOf
@@ -130,8 +130,8 @@ class PreparedStatement:
     is_timed: Lazy[bool] = field(repr=False, default_factory=Lazy)
     has_effects: Lazy[bool] = field(repr=False, default_factory=Lazy)
     spooling: Lazy[Run] = field(repr=False, default_factory=Lazy)
-    scanned_stores: Sequence[TableStore | PartitionTree] = field(repr=False, default=())
-    bounding_stores: Lazy[list[TableStore]] = field(repr=False, default_factory=Lazy)
+    scanned_stores: Sequence[StoredTable | PartitionTree] = field(repr=False, default=())
+    bounding_stores: Lazy[list[StoredTable]] = field(repr=False, default_factory=Lazy)
     unbounded_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
     wide_columns: Lazy[tuple[int, ...]] = field(repr=False, default_factory=Lazy)
     table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
@@ -157,7 +157,7 @@ class PreparedStatement:
     def reads_disk(self, txn: Transaction) -> bool:
         """Whether it is a query that may read many rows from disk."""
         for store in self.scanned_stores:  # a generator would slow down every query
-            if reads_disk(txn, store) if isinstance(store, TableStore) else store.is_on_disk or txn.has_spilled:
+            if reads_disk(txn, store) if isinstance(store, StoredTable) else store.is_on_disk or txn.has_spilled:
                 return True
         return False
 

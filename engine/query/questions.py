@@ -11,13 +11,13 @@ from itertools import product
 from math import prod
 from typing import Any, Final, NamedTuple, Protocol
 
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.entry_counts import positions
-from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.sorted_set import Bound
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.expression_errors import ROW_ERRORS
+from exdbsql.engine.mvcc.base.sorted_set import Bound
+from exdbsql.engine.mvcc.indexing.entry_counts import positions
+from exdbsql.engine.mvcc.tables.catalog import Catalog
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query import histograms
 from exdbsql.engine.query.codegen.operands import (
     compile_filters,
@@ -32,7 +32,7 @@ from exdbsql.engine.query.runtime.ranges import KeyRanges
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import IntegrityError, NotSupportedError
 
-Buffers = Mapping[TableStore, Overlay]
+Buffers = Mapping[StoredTable, Overlay]
 Ask = Callable[[Any, Buffers, Sequence[Any]], Any]
 _Counter = Callable[[Any, Sequence[Any], tuple[Any, ...], Overlay | None], int]
 
@@ -100,7 +100,7 @@ class ColumnLookup:
         return rows[0][self.position] if rows and rows[0] else None
 
 
-def table_size(store: TableStore) -> Ask:
+def table_size(store: StoredTable) -> Ask:
     """How many rows has a table, and where? Each write of the transaction counts as a new row.
 
     One number has both answers, because each further question would cost time in every execution.

@@ -18,13 +18,13 @@ from math import ceil, prod
 from operator import itemgetter
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.batches import batches_of
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.computed_index import ComputedIndex
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.inverted_index import COMPANION, InvertedIndex
-from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.engine.mvcc.base.batches import batches_of
+from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
+from exdbsql.engine.mvcc.tables.catalog import Catalog
+from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.inverted_index import COMPANION, InvertedIndex
 from exdbsql.engine.partitions.tree import PartitionTree
 from exdbsql.engine.query import questions
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index

@@ -18,7 +18,7 @@ from collections.abc import Callable, Hashable, Mapping, Sequence
 from operator import eq
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.lazy import Lazy
@@ -103,7 +103,7 @@ class Variants:
         self,
         first: Variant,
         asked: Asked,
-        stores: Sequence[TableStore],
+        stores: Sequence[StoredTable],
         replan: Replan,
         make_room: Callable[[int], None],
     ) -> None:

@@ -2,8 +2,8 @@
 
 from collections.abc import Callable
 
-from exdbsql.engine.mvcc.version_vectors import covers, is_other_lineage, is_resolution, node_of
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.version_vectors import covers, is_other_lineage, is_resolution, node_of
 from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass

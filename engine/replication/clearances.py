@@ -26,7 +26,7 @@ from functools import reduce
 from operator import and_, or_
 from typing import Final
 
-from exdbsql.engine.mvcc.version_vectors import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.knowledge import Knowledge, merged
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass

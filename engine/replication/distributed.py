@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING, Final, TypeVar, cast
 from exdbsql.engine.ddl.index_problems import review_table
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.log.redo import take_in
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of, resolution_origin
 from exdbsql.engine.mvcc.garbage import Garbage
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, node_of, resolution_origin
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication import shipments, tombstones
 from exdbsql.engine.replication.clearances import Clearances
 from exdbsql.engine.replication.eviction import Counts, Eviction, LockFreeRows, Receipts
@@ -65,7 +65,7 @@ class Exchange:
 
     def __init__(self, database: "EngineState") -> None:
         self.pause: Callable[[], None] = lambda: None
-        self.compile_filter: Callable[[TableStore, str], RowFilter] = FilterCache(database).compile
+        self.compile_filter: Callable[[StoredTable, str], RowFilter] = FilterCache(database).compile
         self.lock_free_rows: LockFreeRows = lambda space, keys: nullcontext(keys)
         self._database = database
         self._pending: dict[str, PreparedExchange] = {}
@@ -202,7 +202,7 @@ class Exchange:
         self._review_indexes(pending)
         return taken
 
-    def incoming_to(self, store: TableStore) -> list[Incoming]:
+    def incoming_to(self, store: StoredTable) -> list[Incoming]:
         """The pending changes of all operations to a table. The caller holds the commit lock."""
         return [pending.incoming[store] for pending in self._pending.values() if store in pending.incoming]
 
@@ -434,7 +434,7 @@ class Exchange:
         steps = tombstones.forget(self._database, store, members)
         return self._locked(steps, partial(tombstones.check_unaltered, store, dots))
 
-    def _dots(self, name: str) -> tuple[TableStore, Dots]:
+    def _dots(self, name: str) -> tuple[StoredTable, Dots]:
         store = self._database.table(name)
         if store.distributed is None:
             raise ProgrammingError(

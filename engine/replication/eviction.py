@@ -17,10 +17,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol, TypeAlias
 
 from exdbsql.engine.log.redo import take_in
-from exdbsql.engine.mvcc.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.pieces import cost_of, pieces, read_slices
 from exdbsql.engine.replication.row_merge import altered_table
@@ -51,7 +51,7 @@ LockFreeRows: TypeAlias = Callable[[Space, Sequence[Key]], AbstractContextManage
 class Hooks(Protocol):
     """What an eviction uses of ``distributed.Exchange``."""
 
-    compile_filter: Callable[[TableStore, str], RowFilter]
+    compile_filter: Callable[[StoredTable, str], RowFilter]
     lock_free_rows: LockFreeRows
 
 
@@ -59,7 +59,7 @@ class Eviction:
     """One eviction of several tables. All calls and steps need the commit lock."""
 
     def __init__(
-        self, database: "EngineState", hooks: Hooks, tables: Sequence[tuple[TableStore, Dots, Condition | None]]
+        self, database: "EngineState", hooks: Hooks, tables: Sequence[tuple[StoredTable, Dots, Condition | None]]
     ) -> None:
         self._tables = {table[0].name: _TableEviction(database, hooks, *table) for table in tables}
 
@@ -83,7 +83,7 @@ class Eviction:
 
 class _TableEviction:
     def __init__(
-        self, database: "EngineState", hooks: Hooks, store: TableStore, dots: Dots, condition: Condition | None
+        self, database: "EngineState", hooks: Hooks, store: StoredTable, dots: Dots, condition: Condition | None
     ) -> None:
         self.store = store
         self.evicted = self.kept = 0
@@ -108,7 +108,7 @@ class _TableEviction:
                 raise altered_table(self.store.name, node)
         self._receipts = receipts
 
-    def waits_for(self, child: TableStore) -> bool:
+    def waits_for(self, child: StoredTable) -> bool:
         return self._has_referenced_rows and any(reference.child is child for reference in self._references)
 
     def run(self) -> Steps[bool]:
@@ -154,7 +154,9 @@ class _TableEviction:
         return dots
 
 
-def evict_keys(database: "EngineState", store: TableStore, gone: Mapping[Key, Dot], with_rows: Collection[Key]) -> None:
+def evict_keys(
+    database: "EngineState", store: StoredTable, gone: Mapping[Key, Dot], with_rows: Collection[Key]
+) -> None:
     """Commit the removal of some dots, and of the rows among them. The caller holds the commit lock."""
     if gone:
         assert store.distributed is not None
@@ -164,6 +166,6 @@ def evict_keys(database: "EngineState", store: TableStore, gone: Mapping[Key, Do
         take_in(store.distributed, knowledge, {}, list(gone), ConflictLog())
 
 
-def altered_during(work: str, store: TableStore) -> ConflictError:
+def altered_during(work: str, store: StoredTable) -> ConflictError:
     """The error for DDL between two steps."""
     return ConflictError(f"table {store.name} was altered during {work}", hint="Run it again.", table=store.name)

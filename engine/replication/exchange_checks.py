@@ -13,10 +13,10 @@ from functools import partial
 from itertools import repeat
 from typing import Final
 
-from exdbsql.engine.mvcc.computed_index import ComputedIndex
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import piece_rows, pieces, read_slices
 from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange
 from exdbsql.engine.txn import constraints
@@ -36,7 +36,7 @@ def check_constraints(pending: PreparedExchange, links: ForeignKeyGraph) -> Step
         yield rows * weight
 
 
-def _split(store: TableStore, rows: Sequence[Row | None]) -> Iterator[Sequence[Row | None]]:
+def _split(store: StoredTable, rows: Sequence[Row | None]) -> Iterator[Sequence[Row | None]]:
     size = piece_rows() // _DISK_COST + 1 if store.is_on_disk else piece_rows()
     return (rows[at : at + size] for at in range(0, len(rows), size))
 
@@ -141,7 +141,7 @@ def _check_parents_exist(
         yield pending.advance(len(rows))
 
 
-def _rely(pending: PreparedExchange, parent: TableStore, keys: list[Key]) -> None:
+def _rely(pending: PreparedExchange, parent: StoredTable, keys: list[Key]) -> None:
     for key in keys:
         if parent.reserved.key_taken(key, pending):
             raise constraints.pending_conflict(parent, constraints.key_text(parent, key))
@@ -195,5 +195,5 @@ def _replaced(incoming: Incoming) -> Iterator[tuple[int, Sequence[Row]]]:
             yield from ((len(some), list(filter(None, some))) for some in _split(store, rows))
 
 
-def _newest(store: TableStore, keys: Iterable[Key]) -> Iterator[Row]:
+def _newest(store: StoredTable, keys: Iterable[Key]) -> Iterator[Row]:
     return filter(None, map(store.newest, keys))

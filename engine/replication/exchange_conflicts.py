@@ -6,9 +6,9 @@ ON CONFLICT KEEP applies to all conflicts of an operation, so the error reports 
 from dataclasses import field
 from typing import Final
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import node_of
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.dots.version_vectors import node_of
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.schema.base.dot_set import Dot
@@ -34,7 +34,7 @@ class Conflicts:
     reserved: ConflictError | None = None
     _named: list[tuple[str, str, int, Dot, Dot, bool]] = field(default_factory=list)
 
-    def add(self, store: TableStore, key: Key, source: int, mine: Dot, theirs: Dot, *, is_blind_write: bool) -> None:
+    def add(self, store: StoredTable, key: Key, source: int, mine: Dot, theirs: Dot, *, is_blind_write: bool) -> None:
         """Record a conflict between the local dot `mine` and the dot `theirs` from `source`."""
         self.count += 1
         if self.count <= NAMED:

@@ -11,7 +11,7 @@ from itertools import chain, starmap
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.log.redo import shipped_record, staged_record
-from exdbsql.engine.mvcc.conflict_log import EVICTED, REINSERT, ConflictLog
+from exdbsql.engine.mvcc.dots.conflict_log import EVICTED, REINSERT, ConflictLog
 from exdbsql.engine.replication.exchange_checks import reserve_replaced
 from exdbsql.engine.replication.installation import Installation, overflowing_tables
 from exdbsql.engine.replication.pieces import cost_of

@@ -3,8 +3,8 @@
 from copy import copy
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.mvcc.definition_compiler import compiler
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.definition_compiler import compiler
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.shipment import RowFilter
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.dictionary import Dictionary
@@ -23,7 +23,7 @@ class FilterCache:
         self._dictionary: Dictionary | None = None
         self._entries: dict[tuple[int, str], RowFilter | Error] = {}
 
-    def compile(self, store: TableStore, text: str) -> RowFilter:
+    def compile(self, store: StoredTable, text: str) -> RowFilter:
         """Return the filter for a stored text, or raise an Error. The caller holds the commit lock."""
         dictionary, key = self._database.dictionary, (store.definition.id, text)
         if store.dropped:

@@ -1,7 +1,7 @@
 """Installs the rows of a large exchange in pieces, and makes them visible in one step.
 
 The pieces are applied under a version far ahead of the database's. Every snapshot is older than that version, so
-readers get the preimages, as they do during any commit (:mod:`exdbsql.engine.mvcc.table`). Other commits run between
+readers get the preimages, as they do during any commit (:mod:`.mvcc.memory.rows`). Other commits run between
 the pieces and take the versions in the gap. They cannot touch the same keys, unique values or referenced rows, which
 are reserved. The last step advances the database to the version of the pieces.
 
@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.log.redo import take_in
-from exdbsql.engine.mvcc.disk.staged_batch import apply_spilled
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.garbage import Garbage
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.staged_batch import apply_spilled
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.txn.disk_faults import halting
 from exdbsql.schema.base.dot_set import Dot
@@ -136,7 +136,7 @@ class Installation:
         self._reader.end()
 
 
-def overflowing_tables(database: "EngineState", pending: PreparedExchange) -> list[TableStore]:
+def overflowing_tables(database: "EngineState", pending: PreparedExchange) -> list[StoredTable]:
     """The tables in memory that have no room for their incoming rows."""
     stores = [one.store for one in pending.live() if one.spilled and not one.store.is_on_disk]
     return [store for store in stores if database.placement.allows_disk(store.definition)]

@@ -9,8 +9,8 @@ from itertools import islice
 from time import sleep
 from typing import Any, Final, NamedTuple, TypeVar
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn.index_scan import scan
@@ -44,7 +44,7 @@ def altered(name: str) -> ConflictError:
 class KeyRanges:
     """The key ranges of one table."""
 
-    def __init__(self, database: EngineState, exchange: Exchange, store: TableStore) -> None:
+    def __init__(self, database: EngineState, exchange: Exchange, store: StoredTable) -> None:
         self._database = database
         self._exchange = exchange
         self._store = store
@@ -116,7 +116,7 @@ class KeyRanges:
         return self._locked(read)
 
 
-def _read_on_disk(store: TableStore, low: int | None, high: int | None) -> RangeRows | None:
+def _read_on_disk(store: StoredTable, low: int | None, high: int | None) -> RangeRows | None:
     return None if (items := store.storage.items_between(low, high)) is None else _with_dots(store, items)
 
 
@@ -126,7 +126,7 @@ def _ids_between(ids: Iterable[Any], low: int | None, high: int | None) -> list[
     return [key for key in ids if (first <= key < end if type(key) is int else low is None)]
 
 
-def _with_dots(store: TableStore, items: Iterable[tuple[Key, Row | None]]) -> RangeRows:
+def _with_dots(store: StoredTable, items: Iterable[tuple[Key, Row | None]]) -> RangeRows:
     found = {key: row for key, row in items if row is not None}
     keys, rows, dots = list(found), list(found.values()), store.distributed
     if dots is None:

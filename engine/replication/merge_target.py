@@ -8,9 +8,9 @@ from collections.abc import Collection, Iterator, Sequence
 from itertools import chain
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.mvcc.gc_tuning import untrack
-from exdbsql.engine.mvcc.version_vectors import Dots
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.gc_tuning import untrack
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange
 from exdbsql.engine.replication.resolution import Version

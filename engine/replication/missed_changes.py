@@ -7,8 +7,8 @@ The commit of the shipment leaves them as gaps in the receiver's knowledge, so e
 
 import logging
 
-from exdbsql.engine.mvcc.conflict_log import MAX_ENTRIES
-from exdbsql.engine.mvcc.version_vectors import node_of
+from exdbsql.engine.mvcc.dots.conflict_log import MAX_ENTRIES
+from exdbsql.engine.mvcc.dots.version_vectors import node_of
 from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.knowledge import Knowledge
 from exdbsql.schema.base.stored_names import without_prefixes

@@ -4,8 +4,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, TypeVar
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.steps import BYTES_PER_ROW
 from exdbsql.schema.types.codec import pack
 
@@ -41,7 +41,7 @@ def slices(rows: Sequence[Row | None]) -> list[slice]:
 
 
 def read_slices(
-    store: TableStore, keys: list[Key], read: Callable[[list[Key]], list[Row | None]]
+    store: StoredTable, keys: list[Key], read: Callable[[list[Key]], list[Row | None]]
 ) -> Iterator[tuple[slice, list[Row | None]]]:
     """Yield the rows of a piece's keys in `slices`. Rows on disk are read a few at a time, because they may be wide."""
     start = 0

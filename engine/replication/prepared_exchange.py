@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.spilled_map import SpilledMap
-from exdbsql.engine.mvcc.conflict_log import ConflictLog
-from exdbsql.engine.mvcc.disk.staged_batch import Target, stage
-from exdbsql.engine.mvcc.dot_aliases import DotAliases
-from exdbsql.engine.mvcc.gc_tuning import untrack
-from exdbsql.engine.mvcc.reservations import Reservations
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import KeyDots
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.gc_tuning import untrack
+from exdbsql.engine.mvcc.base.reservations import Reservations
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.dots.dot_aliases import DotAliases
+from exdbsql.engine.mvcc.dots.version_vectors import KeyDots
+from exdbsql.engine.mvcc.staged_batch import Target, stage
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import exceeds_one_step, piece_rows, pieces, slices
 from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
 from exdbsql.engine.txn.commits import Changes
@@ -60,7 +60,7 @@ class Incoming:
         size: the estimated bytes that the shipped rows take in memory.
     """
 
-    store: TableStore
+    store: StoredTable
     gained: Knowledge = field(default_factory=Knowledge)
     floor: dict[int, int] = field(default_factory=dict)
     rows: dict[Key, Row | None] = field(default_factory=dict)
@@ -215,13 +215,13 @@ class PreparedExchange:
         disk: set once the changes of a table have spilled.
     """
 
-    incoming: dict[TableStore, Incoming] = field(default_factory=dict)
-    reserved_in: list[TableStore] = field(default_factory=list)
+    incoming: dict[StoredTable, Incoming] = field(default_factory=dict)
+    reserved_in: list[StoredTable] = field(default_factory=list)
     source: int = -1
     is_kept: bool = False
     cost: int = 0
     progress: Progress = field(default=Progress(Phase.MERGING))
-    watched: dict[TableStore, object] = field(default_factory=dict)
+    watched: dict[StoredTable, object] = field(default_factory=dict)
     disk: Disk | None = None
 
     @property
@@ -234,7 +234,7 @@ class PreparedExchange:
         """The number of changed keys."""
         return sum(len(one.writes) for one in self.incoming.values())
 
-    def incoming_for(self, store: TableStore) -> Incoming:
+    def incoming_for(self, store: StoredTable) -> Incoming:
         """Return the changes of a table, which may be new."""
         return self.incoming.setdefault(store, Incoming(store))
 
@@ -276,12 +276,12 @@ class PreparedExchange:
         self.progress = self.progress._replace(done=self.progress.done + rows)
         return rows
 
-    def watch(self, stores: Iterable[TableStore]) -> None:
+    def watch(self, stores: Iterable[StoredTable]) -> None:
         """Add tables to `watched`."""
         for store in stores:
             self.watched.setdefault(store, store.checked_indexes)
 
-    def reservations_in(self, store: TableStore) -> Reservations:
+    def reservations_in(self, store: StoredTable) -> Reservations:
         """Return a table's reservations, and note the table for the release."""
         if store not in self.reserved_in:
             self.reserved_in.append(store)
@@ -294,7 +294,7 @@ class PreparedExchange:
         """The changes to tables that still exist."""
         return [one for one in self.incoming.values() if not one.store.dropped]
 
-    def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
+    def move(self, old: StoredTable, anew: StoredTable, change: RowChange | None) -> None:
         """Move the pending writes from an altered table to its replacement, converting the rows."""
         incoming = self.incoming.pop(old, None)
         if incoming is None:

@@ -9,14 +9,14 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.advisory_work import size_estimator
+from exdbsql.engine.mvcc.base.advisory_work import size_estimator
+from exdbsql.engine.mvcc.base.empty_stack import with_room
+from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, rows_size_function
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store, staged_like
-from exdbsql.engine.mvcc.empty_stack import with_room
-from exdbsql.engine.mvcc.inverted_index import with_companions
-from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, rows_size_function
 from exdbsql.engine.mvcc.places import new_table
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.tables.inverted_index import with_companions
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.rebuilds import empty_index
 from exdbsql.schema.errors import ProtocolError
@@ -155,7 +155,7 @@ class ReceivedTables:
             self._draining.append(largest)
 
 
-def replace_rows(database: "EngineState", store: TableStore, staged: DiskStore | None) -> None:
+def replace_rows(database: "EngineState", store: StoredTable, staged: DiskStore | None) -> None:
     """Give a table the rows of a staged store, or none. The caller has the commit lock, and publishes the next version."""
     database.placement.move_now(store)
     disk_store(store).replace_contents(database.head[0] + 1, staged or staged_like(store, database.disk))
@@ -170,14 +170,14 @@ def _fill(staged: DiskStore, rows: dict[Key, Row]) -> None:
             index.warn_of_conflicts()
 
 
-def _carry_reviews(staged: DiskStore, store: TableStore) -> None:
+def _carry_reviews(staged: DiskStore, store: StoredTable) -> None:
     warnings = {index.name: index.warnings for index in staged.table.functional_indexes}
     for index in store.functional_indexes:
         index.is_reviewed = index.name in warnings
         index.warnings.update(warnings.get(index.name, ()))
 
 
-def _decoded(store: TableStore, keys: Any, rows: Any) -> dict[Key, Row]:
+def _decoded(store: StoredTable, keys: Any, rows: Any) -> dict[Key, Row]:
     if keys == BY_COLUMN:
         decoded: dict[Key, Row] = {}
         for batch in rows:

@@ -20,9 +20,9 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.derived_rows import sized_batches
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.derived_rows import sized_batches
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.certification import Remembered
 from exdbsql.engine.txn.claims import Claim
 from exdbsql.engine.txn.history_summary import HistorySummary
@@ -80,7 +80,7 @@ def export_replicated(
 def _chunks(
     transaction: Transaction,
     dictionary: Dictionary,
-    tables: Iterable[TableStore],
+    tables: Iterable[StoredTable],
     memory: list[Remembered],
     claims: Iterable[bytes],
     sequences: Mapping[str, object],
@@ -106,7 +106,9 @@ def _chunks(
         transaction.end()
 
 
-def _frozen_rows(transaction: Transaction, stores: list[TableStore]) -> Iterator[tuple[TableStore, Mapping[Key, Row]]]:
+def _frozen_rows(
+    transaction: Transaction, stores: list[StoredTable]
+) -> Iterator[tuple[StoredTable, Mapping[Key, Row]]]:
     """Yield the rows of each table, and end the transaction early, because each commit keeps versions for it.
 
     Tables in memory are copied one at a time. Tables on disk are pinned, and come last.
@@ -123,7 +125,7 @@ def _frozen_rows(transaction: Transaction, stores: list[TableStore]) -> Iterator
 
 
 def table_chunks(
-    store: TableStore, rows: Mapping[Key, Row], max_rows: int, max_bytes: int, by_column: bool = False
+    store: StoredTable, rows: Mapping[Key, Row], max_rows: int, max_bytes: int, by_column: bool = False
 ) -> Iterator[bytes]:
     """These rows of a table, which nobody changes meanwhile, as chunks within the bounds; 0 bytes: any size."""
     by_column = by_column and suits_columns(min(len(rows), max_rows), len(store.definition.columns))

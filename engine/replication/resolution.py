@@ -18,9 +18,9 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.mvcc.conflict_log import ResolvedConflict
-from exdbsql.engine.mvcc.version_vectors import is_resolution, node_of
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
+from exdbsql.engine.mvcc.dots.version_vectors import is_resolution, node_of
 from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.hybrid_clock import is_timestamp
 from exdbsql.schema.model.table import Table

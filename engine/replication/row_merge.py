@@ -8,14 +8,14 @@ Rows from a source S are merged at a target T by these rules (R10, version-vecto
 4. Otherwise the changes are concurrent. The operation aborts unless resolution.py chooses a winner. A new dot for the
    winner is numbered at the commit. T's row also needs one if S might never be sent it again.
    Under "newest", S asks for it instead (due_changes.py).
-   A user's change that continues an alias of T's row wins without a conflict (mvcc/dot_aliases.py).
+   A user's change that continues an alias of T's row wins without a conflict (mvcc/dots/dot_aliases.py).
 5. T's knowledge gains the dots that S holds, under the shipment's row filter if it has one.
 6. Under a filter, a tombstone or an excluded row affects only a row of T that passes the filter. An excluded row that
    supersedes it removes it without a tombstone.
 7. If the version that supersedes a row is a blind write (causality.py), the row is logged as a loser. Under
    ``strict_conflicts``, rule 4 applies instead. A blind write that wins keeps its dot, so its node can change it again.
 8. A version that T has written and lost in a restore would supersede all that T has evicted since. It returns as a
-   branch (mvcc/version_vectors.py), so rule 7 applies to it.
+   branch (mvcc/dots/version_vectors.py), so rule 7 applies to it.
 
 Other commits run between the pieces. A decision to take a row stays valid because its key is reserved in the same step.
 A decision to skip one stays valid because T's knowledge only grows.
@@ -25,10 +25,17 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final, Protocol
 
-from exdbsql.engine.mvcc.conflict_log import EVICTED, MERGE, REINSERT
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, branch_from, is_branch, is_other_lineage, is_written_on, node_of
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.conflict_log import EVICTED, MERGE, REINSERT
+from exdbsql.engine.mvcc.dots.version_vectors import (
+    Dots,
+    branch_from,
+    is_branch,
+    is_other_lineage,
+    is_written_on,
+    node_of,
+)
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication import due_changes, shipments
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
@@ -66,9 +73,9 @@ _DISK_STEP_ROWS: Final = 250
 class Exchanges(Protocol):
     """What a merge uses of ``distributed.Exchange``."""
 
-    compile_filter: Callable[[TableStore, str], RowFilter]
+    compile_filter: Callable[[StoredTable, str], RowFilter]
 
-    def incoming_to(self, store: TableStore) -> list[Incoming]: ...
+    def incoming_to(self, store: StoredTable) -> list[Incoming]: ...
 
 
 class RowMerge:

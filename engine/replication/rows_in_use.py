@@ -5,9 +5,9 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.disk.spilled_map import SpilledMap
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import piece_rows
 from exdbsql.engine.txn.foreign_keys import Reference, Value
 from exdbsql.engine.txn.transaction import Transaction
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
 
 
-def without_pending_use(database: "EngineState", store: TableStore, rows: dict[Key, Row]) -> dict[Key, Row]:
+def without_pending_use(database: "EngineState", store: StoredTable, rows: dict[Key, Row]) -> dict[Key, Row]:
     """Return the rows that no open transaction, prepared commit or exchange has changed or referenced.
 
     Only its own thread may read a transaction's spilled writes, so those count as using every row.
@@ -39,7 +39,7 @@ def _referenced(reference: Reference, row: Row) -> Value:
     return reference.normalized(reference.parent_value(row))
 
 
-def _open_writes(database: "EngineState", store: TableStore) -> list[Writes]:
+def _open_writes(database: "EngineState", store: StoredTable) -> list[Writes]:
     overlays = (one.by_table.get(store) for one in list(database.snapshots.holders) if isinstance(one, Transaction))
     return [overlay.writes for overlay in overlays if overlay is not None]
 

@@ -11,10 +11,10 @@ from functools import partial
 from itertools import chain, repeat
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.mvcc.dot_blocks import Block, lineages_in, part_of
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, covers_all, node_of
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.dots.dot_blocks import Block, lineages_in, part_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers_all, node_of
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import piece_rows, read_slices
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.schema.base.dot_set import DotSet
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 COMPLETE_ORIGIN: Final = -1
 
 
-def form_of(store: TableStore, dictionary: Dictionary) -> str:
+def form_of(store: StoredTable, dictionary: Dictionary) -> str:
     """A text that is equal on two nodes if they have the same table after the same ALTER statements.
 
     The layout distinguishes a column from a dropped one with the same name and type. Both nodes must also resolve
@@ -54,7 +54,7 @@ class Selection:
         omits_excluded: the target has no rows that could have left the filter.
     """
 
-    store: TableStore
+    store: StoredTable
     empty: TableShipment
     marker: Sequence[Change]
     blocks: Iterator[tuple[int, Block]]
@@ -92,7 +92,7 @@ class Selection:
 
 def select(
     database: "EngineState",
-    store: TableStore,
+    store: StoredTable,
     dots: Dots,
     target: Knowledge,
     text: str | None,

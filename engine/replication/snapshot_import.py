@@ -11,8 +11,8 @@ from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.ddl.index_problems import review_tables
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.received_tables import ReceivedTables
 from exdbsql.engine.replication.replicated_state import FORMAT
 from exdbsql.engine.txn.certification import CertificationHistory
@@ -154,7 +154,7 @@ class SnapshotImport:
 
 def _node_local_writes(database: "EngineState", committed: Iterable[PreparedCommit]) -> Changes:
     """What these commits have changed of LOCAL and DISTRIBUTED tables; they are not pending any more."""
-    by_store: dict[TableStore, Any] = {}
+    by_store: dict[StoredTable, Any] = {}
     for prepared in committed:
         if prepared.is_open:
             for store, writes in node_local_writes(database, prepared):

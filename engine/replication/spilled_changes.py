@@ -9,9 +9,9 @@ from itertools import count
 from typing import Final, NamedTuple
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.types.codec import pack, unpack_tuples
 from exdbsql.schema.types.key_encoding import encode_key
@@ -35,7 +35,7 @@ class Piece(NamedTuple):
 class SpilledChanges:
     """`writes` has the rows."""
 
-    def __init__(self, disk: Disk, store: TableStore) -> None:
+    def __init__(self, disk: Disk, store: StoredTable) -> None:
         self.writes = SpilledWrites(disk, store)
         self._dots = disk.new_space()  # key and dot by position
         self._positions = disk.new_space()  # by key

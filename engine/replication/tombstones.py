@@ -7,8 +7,8 @@ links to some members cannot ask them. It *evicts* the tombstones that it has ha
 from collections.abc import Collection, Iterable, Mapping
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, covers, covers_all
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers, covers_all
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.clearances import Clearances
 from exdbsql.engine.replication.eviction import altered_during, evict_keys
 from exdbsql.engine.replication.pieces import pieces
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
 
 
-def inventory_of(database: "EngineState", store: TableStore, dots: Dots) -> Inventory:
+def inventory_of(database: "EngineState", store: StoredTable, dots: Dots) -> Inventory:
     """Return what this node has of a table."""
     knowledge = dots.knowledge
     absent = {}
@@ -32,7 +32,7 @@ def inventory_of(database: "EngineState", store: TableStore, dots: Dots) -> Inve
     return Inventory(knowledge, form_of(store, database.dictionary), absent)
 
 
-def check_unaltered(store: TableStore, dots: Dots) -> None:
+def check_unaltered(store: StoredTable, dots: Dots) -> None:
     """Raise ConflictError if DDL has replaced a table."""
     if store.dropped or store.distributed is not dots:
         raise altered_during("a sweep", store)
@@ -40,7 +40,7 @@ def check_unaltered(store: TableStore, dots: Dots) -> None:
 
 def sweep(
     database: "EngineState",
-    store: TableStore,
+    store: StoredTable,
     clearances: Clearances,
     asked_at: Mapping[int, int],
     members: Mapping[int, Inventory | None],
@@ -63,7 +63,7 @@ def sweep(
         yield from _evict(database, store, dots, handed)
 
 
-def _cleared_prefix(store: TableStore, dots: Dots, cleared: DotSet) -> Steps[dict[int, int]]:
+def _cleared_prefix(store: StoredTable, dots: Dots, cleared: DotSet) -> Steps[dict[int, int]]:
     """Return a vector that covers only cleared tombstones. It crosses the gaps of `cleared` that have no tombstone."""
     epoch, cleared = dots.epoch, cleared | DotSet.up_to(dots.swept)
     prefix = cleared.bound
@@ -77,7 +77,7 @@ def _cleared_prefix(store: TableStore, dots: Dots, cleared: DotSet) -> Steps[dic
     return prefix if dots.epoch == epoch else {}
 
 
-def forget(database: "EngineState", store: TableStore, vectors: Iterable[Mapping[int, int]]) -> Steps[int]:
+def forget(database: "EngineState", store: StoredTable, vectors: Iterable[Mapping[int, int]]) -> Steps[int]:
     """Forget the tombstones that all vectors cover, and return their number."""
     dots, total = store.distributed, 0
     assert dots is not None
@@ -94,7 +94,7 @@ def forget(database: "EngineState", store: TableStore, vectors: Iterable[Mapping
     return total
 
 
-def _evict(database: "EngineState", store: TableStore, dots: Dots, handed: Mapping[int, int]) -> Steps[None]:
+def _evict(database: "EngineState", store: StoredTable, dots: Dots, handed: Mapping[int, int]) -> Steps[None]:
     if covers_all(dots.swept, handed):
         return
     epoch = dots.epoch

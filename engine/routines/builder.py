@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import field, replace
 from typing import Any, NamedTuple
 
-from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.functions.conversions import shape_of

@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from itertools import repeat
 from typing import Any
 
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.functions.conversions import shape_of
 from exdbsql.engine.routines.casts import Casts, RowCast, Typed, declared_fields
 from exdbsql.engine.routines.errors import fail

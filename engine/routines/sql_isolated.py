@@ -11,7 +11,7 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any, Final, NoReturn, cast
 
-from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.definitions.index_routines import reachable
 from exdbsql.engine.query.ir.volatility import not_isolated
 from exdbsql.engine.query.prepare import Planner

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder.scalars import domain_casts
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Frame, Module

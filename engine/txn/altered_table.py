@@ -8,14 +8,14 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import field
 
 from exdbsql.engine.builds.builder import Builder
-from exdbsql.engine.mvcc.derived_rows import Rows, without_keys
-from exdbsql.engine.mvcc.disposal import Disposal
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.inverted_index import with_companions
+from exdbsql.engine.mvcc.base.derived_rows import Rows, without_keys
+from exdbsql.engine.mvcc.base.disposal import Disposal
+from exdbsql.engine.mvcc.base.projection import Projection
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.places import borrowed_table
-from exdbsql.engine.mvcc.projection import Projection
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.inverted_index import with_companions
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.computed_values import ComputedValues
 from exdbsql.engine.txn.rebuilds import (
     RowChange,
@@ -68,8 +68,8 @@ class AlteredTable:
         unbuilt: if the private table borrows its rows, the indexes that cannot borrow their entries. Otherwise None.
     """
 
-    origin: TableStore
-    store: TableStore
+    origin: StoredTable
+    store: StoredTable
     snapshot: int
     mapping: RowMapping
     source: Rows | Callable[[], Rows]
@@ -86,7 +86,7 @@ class AlteredTable:
     _disposal: Disposal | None = field(default=None, init=False)
 
     @staticmethod
-    def unaltered(store: TableStore, snapshot: int) -> "AlteredTable":
+    def unaltered(store: StoredTable, snapshot: int) -> "AlteredTable":
         """The state before the first action."""
         return AlteredTable(
             store, store, snapshot, RowMapping.unchanged(store.definition), lambda: store.rows_at(snapshot)
@@ -109,7 +109,7 @@ class AlteredTable:
         self.source, self._disposal = rows, Disposal(rows, self.origin.count())
         return rows
 
-    def filled(self) -> TableStore:
+    def filled(self) -> StoredTable:
         """The private table, ready for statements."""
         if not self.is_filled:
             if self.unbuilt is None:
@@ -140,7 +140,7 @@ class AlteredTable:
     def borrow(self, table: Table, made: Dictionary, projection: Projection, lent: Mapping[str, Index | None]) -> None:
         """Make a private table that reads the committed rows, and the entries `lent` to its indexes by name."""
 
-        def add_indexes(store: TableStore) -> dict[Index, Index]:
+        def add_indexes(store: StoredTable) -> dict[Index, Index]:
             share_history(self.origin, store)
             wanted = [*unique_definitions(table), *with_companions(table, made)]
             store.indexes = {}

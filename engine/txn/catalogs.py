@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import field, replace
 from typing import Final, Protocol, TypeVar
 
-from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force, table_of
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, definitions_in_force, table_of
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.altered_table import AlteredTable
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, Reference
 from exdbsql.engine.txn.sequences import SequenceValues
@@ -26,7 +26,7 @@ NO_DEFINITIONS: Final = Dictionary(next_table_id=_FIRST_ID)
 
 @lazy_dataclass(frozen=True, eq=False)
 class PrivateCatalog:
-    """The immutable :class:`~exdbsql.engine.mvcc.catalog.Catalog` of a transaction that has executed DDL.
+    """The immutable :class:`~exdbsql.engine.mvcc.tables.catalog.Catalog` of a transaction that has executed DDL.
 
     `tables` and `links` fill an altered table before they hand it out. The other attributes do not.
 
@@ -50,12 +50,12 @@ class PrivateCatalog:
 
     base: Dictionary
     dictionary: Dictionary
-    shared: Mapping[int, TableStore] = field(default_factory=dict)
-    own: Mapping[int, TableStore] = field(default_factory=dict)
+    shared: Mapping[int, StoredTable] = field(default_factory=dict)
+    own: Mapping[int, StoredTable] = field(default_factory=dict)
     altered: Mapping[int, AlteredTable] = field(default_factory=dict)
     steps: tuple[DdlStatement, ...] = ()
-    rewrites: Mapping[TableStore, int] = field(default_factory=dict)
-    reshaped: Mapping[TableStore, bool] = field(default_factory=dict)
+    rewrites: Mapping[StoredTable, int] = field(default_factory=dict)
+    reshaped: Mapping[StoredTable, bool] = field(default_factory=dict)
     graph: ForeignKeyGraph = NO_LINKS
     own_sequences: frozenset[int] = frozenset()
     restarted: Mapping[int, int] = field(default_factory=dict)
@@ -77,7 +77,7 @@ class PrivateCatalog:
         return made
 
     @property
-    def tables(self) -> Mapping[str, TableStore]:
+    def tables(self) -> Mapping[str, StoredTable]:
         """The tables by name. Unchanged ones are shared with the database."""
         return _PrivateTables(self)
 
@@ -89,12 +89,12 @@ class PrivateCatalog:
         return ForeignKeyGraph(_PrivateLinks(self, self.graph.outgoing), _PrivateLinks(self, self.graph.incoming))
 
     @property
-    def origins(self) -> list[TableStore]:
+    def origins(self) -> list[StoredTable]:
         """The committed tables that it has altered."""
         return [altered.origin for altered in self.altered.values()]
 
     @property
-    def truncated(self) -> list[TableStore]:
+    def truncated(self) -> list[StoredTable]:
         """Those of `origins` that TRUNCATE has replaced."""
         return [altered.origin for altered in self.altered.values() if altered.is_truncated]
 
@@ -107,25 +107,25 @@ class PrivateCatalog:
             if one in self.own_sequences and self.dictionary.sequence_by_id(one) is not None
         }
 
-    def table(self, name: str) -> TableStore:
+    def table(self, name: str) -> StoredTable:
         """The table of that name; ProgrammingError 42P01 if there is none."""
         return table_of(self.tables, name)
 
-    def store_of(self, table: Table) -> TableStore:
+    def store_of(self, table: Table) -> StoredTable:
         """The store of one of its tables."""
         return self.own.get(table.id) or self.shared[table.id]
 
-    def filled(self, table_id: int) -> TableStore:
+    def filled(self, table_id: int) -> StoredTable:
         """The store of one of its tables, ready for statements."""
         altered = self.altered.get(table_id)
         return (self.own.get(table_id) or self.shared[table_id]) if altered is None else altered.filled()
 
-    def has_store(self, store: TableStore) -> bool:
+    def has_store(self, store: StoredTable) -> bool:
         """Whether this is one of its tables."""
         table = self.dictionary.table_by_id(store.definition.id)
         return table is not None and self.store_of(table) is store
 
-    def origin_of(self, store: TableStore) -> TableStore:
+    def origin_of(self, store: StoredTable) -> StoredTable:
         """The committed table from which a private one derives, or else `store`."""
         altered = None if store.is_committed else self.altered.get(store.definition.id)
         return store if altered is None else altered.origin
@@ -136,12 +136,12 @@ class PrivateCatalog:
         return self
 
 
-class _PrivateTables(Mapping[str, TableStore]):
+class _PrivateTables(Mapping[str, StoredTable]):
     def __init__(self, catalog: PrivateCatalog) -> None:
         self._catalog = catalog
         self._tables = catalog.dictionary.tables
 
-    def __getitem__(self, name: str) -> TableStore:
+    def __getitem__(self, name: str) -> StoredTable:
         return self._catalog.filled(self._tables[name].id)
 
     def __contains__(self, name: object) -> bool:
@@ -154,12 +154,12 @@ class _PrivateTables(Mapping[str, TableStore]):
         return len(self._tables)
 
 
-class _PrivateLinks(Mapping[TableStore, tuple[Reference, ...]]):
-    def __init__(self, catalog: PrivateCatalog, references: Mapping[TableStore, tuple[Reference, ...]]) -> None:
+class _PrivateLinks(Mapping[StoredTable, tuple[Reference, ...]]):
+    def __init__(self, catalog: PrivateCatalog, references: Mapping[StoredTable, tuple[Reference, ...]]) -> None:
         self._altered = catalog.altered
         self._references = references
 
-    def __getitem__(self, store: TableStore) -> tuple[Reference, ...]:
+    def __getitem__(self, store: StoredTable) -> tuple[Reference, ...]:
         references = self._references[store]
         for reference in references:
             for end in (reference.child, *reference.parent_stores):
@@ -170,7 +170,7 @@ class _PrivateLinks(Mapping[TableStore, tuple[Reference, ...]]):
     def __contains__(self, store: object) -> bool:
         return store in self._references
 
-    def __iter__(self) -> Iterator[TableStore]:
+    def __iter__(self) -> Iterator[StoredTable]:
         return iter(self._references)
 
     def __len__(self) -> int:
@@ -225,7 +225,7 @@ class SessionCatalog:
         return definitions_in_force(self).dictionary
 
     @property
-    def tables(self) -> Mapping[str, TableStore]:
+    def tables(self) -> Mapping[str, StoredTable]:
         """The tables by name."""
         return definitions_in_force(self).tables
 
@@ -234,7 +234,7 @@ class SessionCatalog:
         """The foreign keys."""
         return both_links(self._below.links, self._temporary.links)
 
-    def table(self, name: str) -> TableStore:
+    def table(self, name: str) -> StoredTable:
         """The table of that name; ProgrammingError 42P01 if there is none."""
         return table_of(self.tables, name)
 

@@ -27,10 +27,10 @@ from operator import itemgetter
 from sys import getsizeof
 from typing import Any, Final, Protocol
 
-from exdbsql.engine.mvcc.gc_tuning import BULK, untrack
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints, history_summary
 from exdbsql.engine.txn.claims import Claims, accepted_by_origin
 from exdbsql.engine.txn.foreign_key_checks import reference_violation
@@ -63,7 +63,7 @@ Remembered = tuple[int, int, int, Touched, Sequence[Key]]
 class CertifiedTables(Protocol):
     """The database state that certification reads."""
 
-    tables_by_id: dict[int, TableStore]
+    tables_by_id: dict[int, StoredTable]
     certification: "CertificationHistory"
     links: ForeignKeyGraph
 
@@ -71,14 +71,14 @@ class CertifiedTables(Protocol):
 class IndexRules(Protocol):
     """Other rules for partial and expression indexes, which all members apply up to a position of the log."""
 
-    def violation(self, store: TableStore, writes: Mapping[Key, Row | None], indexes: Iterable[Index]) -> Error | None:
+    def violation(self, store: StoredTable, writes: Mapping[Key, Row | None], indexes: Iterable[Index]) -> Error | None:
         """Like `constraints.newest_violation`."""
 
 
 class CertificationHistory:
     """The keys changed in the last `WINDOW` log positions. Each table's `touched` indexes them by key.
 
-    The entries are long-lived and acyclic, so they are untracked (:mod:`exdbsql.engine.mvcc.gc_tuning`).
+    The entries are long-lived and acyclic, so they are untracked (:mod:`exdbsql.engine.mvcc.base.gc_tuning`).
 
     Only the newest change of a key matters, because a snapshot that precedes an older change also precedes the newest.
     Large entries are compacted incrementally, so the history grows with the number of rows instead of the number of
@@ -101,7 +101,7 @@ class CertificationHistory:
         """How far that has come, by the place in `entries`; -1: it is not under way."""
 
     def remember(
-        self, position: int, origin: int, changes: Sequence[tuple[TableStore, Mapping[Key, Row | None]]]
+        self, position: int, origin: int, changes: Sequence[tuple[StoredTable, Mapping[Key, Row | None]]]
     ) -> None:
         """Record the keys that an applied entry changed."""
         mark = (position, origin)
@@ -118,7 +118,7 @@ class CertificationHistory:
                 self._forget_repeated(len(writes))
 
     def remember_writes(
-        self, position: int, origin: int, write_set: WriteSet, stores: Mapping[int, TableStore]
+        self, position: int, origin: int, write_set: WriteSet, stores: Mapping[int, StoredTable]
     ) -> None:
         """Like `remember`. Of staged writes, it records only the range, unless they are few enough to list."""
         for table in write_set.tables:
@@ -134,7 +134,7 @@ class CertificationHistory:
             if any(index.is_constraint for index in store.functional_indexes):
                 self.claims.note_new_keys(position, table.table_id)
 
-    def note(self, position: int, origin: int, store: TableStore, keys: Sequence[Key]) -> None:
+    def note(self, position: int, origin: int, store: StoredTable, keys: Sequence[Key]) -> None:
         """Keep the keys of one table that an entry changed; that they were is in `touched` already."""
         remembered = (position, origin, store.definition.id, store.touched, keys)
         untrack(remembered)
@@ -142,7 +142,7 @@ class CertificationHistory:
         if len(keys) >= BULK:
             self._held += len(keys)
 
-    def may_have_changed(self, store: TableStore, position: int, most: int) -> bool:
+    def may_have_changed(self, store: StoredTable, position: int, most: int) -> bool:
         """Whether entries above `position` may have changed something in a table; `most` entries are looked at to
         find that out.
         """
@@ -165,7 +165,7 @@ class CertificationHistory:
 
     def unlisted_conflict(
         self,
-        store: TableStore,
+        store: StoredTable,
         keys: Iterable[Key] | None,
         position: int,
         new_keys: Iterable[Key] | None = None,
@@ -193,13 +193,13 @@ class CertificationHistory:
             table=store.name,
         )
 
-    def may_have_rewritten(self, store: TableStore, position: int) -> bool:
+    def may_have_rewritten(self, store: StoredTable, position: int) -> bool:
         """Whether an entry above `position` may have changed the key `REWRITTEN`."""
         if position < self.summary.horizon and self.summary.may_have_deleted(store.definition.id, position):
             return self.has_changed(store.definition.id, position)
         return store.touched.get(REWRITTEN, (0, 0))[0] > position
 
-    def has_replaced(self, store: TableStore, position: int) -> bool:
+    def has_replaced(self, store: StoredTable, position: int) -> bool:
         """Whether an entry above `position` may have truncated the table. Below feature level 3, it lists the keys."""
         return self.claims.are_required and self.may_have_rewritten(store, position)
 
@@ -247,7 +247,7 @@ class CertificationHistory:
                 if mark is not None and mark[0] == forgotten:
                     del touched[key]
 
-    def forget_tables(self, dropped: Iterable[TableStore], added: Iterable[TableStore]) -> None:
+    def forget_tables(self, dropped: Iterable[StoredTable], added: Iterable[StoredTable]) -> None:
         """Drop the keys of large dropped tables. A table that is only replaced keeps its history.
 
         No verdict depends on them, because a transaction that used a dropped table is aborted.
@@ -335,7 +335,7 @@ def _is_undisturbed(database: CertifiedTables, write_set: WriteSet) -> bool:
 
 
 def _write_conflict(
-    history: CertificationHistory, store: TableStore, table: TableWrites, position: int, has_ddl: bool
+    history: CertificationHistory, store: StoredTable, table: TableWrites, position: int, has_ddl: bool
 ) -> ConflictError | None:
     """Rule 1. Staged rows are read only if the history cannot decide otherwise."""
     rows, staged = table.rows, table.staged
@@ -352,7 +352,7 @@ def _write_conflict(
 
 
 def _index_violation(
-    history: CertificationHistory, store: TableStore, table: TableWrites, snapshot_position: int, has_ddl: bool
+    history: CertificationHistory, store: StoredTable, table: TableWrites, snapshot_position: int, has_ddl: bool
 ) -> Error | None:
     """Rule 4. An entry below feature level 3 has no keys, so this node evaluates its functional indexes."""
     writes = table.rows
@@ -376,7 +376,7 @@ def _index_violation(
 
 def proven_changes(
     database: CertifiedTables, position: int, write_set: WriteSet, code: SchemaCode
-) -> list[tuple[TableStore, Mapping[Key, Row | None]]] | None:
+) -> list[tuple[StoredTable, Mapping[Key, Row | None]]] | None:
     """Return the changes if the tables' generated checks prove that `certify` accepts them. Otherwise it must decide."""
     if write_set.read_set or not position - WINDOW <= write_set.snapshot_position < position:
         return None
@@ -396,7 +396,7 @@ def proven_changes(
     return changes if code.proves(changes) else None
 
 
-def _lost_against(store: TableStore, writes: Mapping[Key, Row | None], position: int) -> ConflictError | None:
+def _lost_against(store: StoredTable, writes: Mapping[Key, Row | None], position: int) -> ConflictError | None:
     """Rule 1, and rule 3 for a table that has kept its shape."""
     mark = store.touched.get(REWRITTEN)
     if mark is not None and mark[0] > position:
@@ -410,7 +410,7 @@ def _lost_against(store: TableStore, writes: Mapping[Key, Row | None], position:
     return None
 
 
-def resolve(database: CertifiedTables, write_set: WriteSet) -> list[tuple[TableStore, Mapping[Key, Row | None]]]:
+def resolve(database: CertifiedTables, write_set: WriteSet) -> list[tuple[StoredTable, Mapping[Key, Row | None]]]:
     """The changes of a certified write set, with their tables."""
     return [(database.tables_by_id[table.table_id], table.rows) for table in write_set.tables]
 

@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import takewhile
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.computed_index import ComputedIndex
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.gc_tuning import untrack
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.gc_tuning import untrack
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.index_keys import IndexKeys, Writes, value_from_wire
 from exdbsql.schema.errors import ConflictError, Error
@@ -53,7 +53,7 @@ class Claims:
         self.entries = deque(entries)
         self._count = sum(len(claim[3]) for claim in self.entries)
 
-    def remember(self, position: int, store: TableStore, keys: IndexKeys) -> None:
+    def remember(self, position: int, store: StoredTable, keys: IndexKeys) -> None:
         """Record the claims of a committed entry."""
         for name, values in keys.claimed.items():
             if (index := store.indexes.get(name)) is not None:
@@ -84,12 +84,12 @@ class Claims:
             self.floor, _, _, keys, _ = entries.popleft()
             self._count -= len(keys)
 
-    def _since(self, position: int, store: TableStore, name: str | None) -> Iterator[Claim]:
+    def _since(self, position: int, store: StoredTable, name: str | None) -> Iterator[Claim]:
         recent = takewhile(lambda claim: claim[0] > position, reversed(self.entries))
         return (claim for claim in recent if claim[1] == store.definition.id and claim[2] == name)
 
     def violation(
-        self, store: TableStore, writes: Writes, keys: IndexKeys | None, parts: Parts | None = None
+        self, store: StoredTable, writes: Writes, keys: IndexKeys | None, parts: Parts | None = None
     ) -> Error | None:
         """Like `constraints.newest_violation`, for a table with functional indexes. Staged writes have `parts`."""
         if keys is None or keys.position < self.floor or any(self._since(keys.position, store, None)):

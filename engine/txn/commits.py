@@ -9,11 +9,11 @@ DISTRIBUTED tables. Certification cannot see those rows, so they must not change
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
-from exdbsql.engine.mvcc.batches import batches_of
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.overlay import changed_among
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.batches import batches_of
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.overlay import changed_among
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Waivers
@@ -32,7 +32,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
 from exdbsql.schema.model.table import REPLICATED
 
-Changes = list[tuple[TableStore, Mapping[Key, Row | None]]]
+Changes = list[tuple[StoredTable, Mapping[Key, Row | None]]]
 """Per table, the new row of each key, or None where it goes."""
 
 
@@ -98,7 +98,7 @@ class PreparedCommit:
         self.local_reads = local_reads
         self.stored_reads: Sequence[object] = ()
         self.is_open = True
-        self.reserved_in: list[TableStore] = []
+        self.reserved_in: list[StoredTable] = []
         self.definitions = definitions
         self.packed = b""
         self.time_us: int | None = None
@@ -114,7 +114,7 @@ class PreparedCommit:
         """Whether a durable node must store a part of the commit before it proposes the rest."""
         return bool(self.stored_reads or self.kept_changes)
 
-    def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
+    def move(self, old: StoredTable, anew: StoredTable, change: RowChange | None) -> None:
         """Move the pending writes from an altered table to its replacement, converting the rows."""
         self.local_changes = [
             (anew, moved_writes(old, anew, writes, change)) if store is old else (store, writes)
@@ -227,7 +227,7 @@ def check_references(
         raise violation
 
 
-def check_first_committer(store: TableStore, writes: Mapping[Key, Row | None], snapshot: int) -> None:
+def check_first_committer(store: StoredTable, writes: Mapping[Key, Row | None], snapshot: int) -> None:
     """Raise ConflictError if another commit after `snapshot` changed one of the keys."""
     if type(writes) is SpilledWrites and writes.is_proven(snapshot):
         return
@@ -249,7 +249,7 @@ def changes_of(transaction: Transaction) -> Changes:
 
 
 def _with_origins(
-    transaction: Transaction, store: TableStore, writes: Mapping[Key, Row | None]
+    transaction: Transaction, store: StoredTable, writes: Mapping[Key, Row | None]
 ) -> Mapping[Key, Row | None]:
     database = transaction._database
     if database.in_cluster and store.kind is REPLICATED and not database.sends_keys:  # below feature level 3
@@ -266,7 +266,7 @@ def _with_origins(
 def _in_remaining_tables(written: Changes, transaction: Transaction) -> Changes:
     catalog, temporary = transaction.catalog, transaction.temporary
 
-    def remains(store: TableStore) -> bool:
+    def remains(store: StoredTable) -> bool:
         if store.definition.is_temporary:
             return temporary is not None and temporary.has_store(store)
         return catalog is None or catalog.has_store(store) or store.definition.id in SYSTEM_TABLES
@@ -283,7 +283,7 @@ def split_by_kind(changes: Changes) -> tuple[Changes, Changes]:
     return replicated, local
 
 
-def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[TableStore]:
+def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[StoredTable]:
     """Reserve the keys and the unique values of `changes`, which passed `check_commit`, and the rows that they refer
     to.
 
@@ -315,7 +315,7 @@ def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[Ta
     return stores
 
 
-def release(stores: Iterable[TableStore], holder: object) -> None:
+def release(stores: Iterable[StoredTable], holder: object) -> None:
     """Release the reservations made by `reserve`."""
     for store in stores:
         store.reserved.release(holder)

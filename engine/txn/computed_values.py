@@ -6,8 +6,8 @@ from typing import Final
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import KeySpace
-from exdbsql.engine.mvcc.disposal import Disposal
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.disposal import Disposal
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.schema.base.gc_untracking import untrack_each, untrack_nested
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack, unpack_tuples

@@ -11,13 +11,13 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Any, Final, NoReturn
 
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.mvcc.batches import batches_of
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.index import OUTSIDE, Index
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.batches import batches_of
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import exclusions
 from exdbsql.schema.base.preemption import give_way, preempted, yielding
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError
@@ -33,7 +33,7 @@ _MANY_WRITES: Final = 64
 """Up to this number of writes to a table, `may_collide` leaves the test to its caller."""
 
 
-def key_text(store: TableStore, key: Key) -> str:
+def key_text(store: StoredTable, key: Key) -> str:
     """A key as conflicts name it: ``(id)=(7)``. Programs read it, so its values do not follow the session's formats."""
     if store.primary is None:
         return f"row {key}"
@@ -67,7 +67,7 @@ def _part_text(part: IndexColumn) -> str:
     return part.expression if called_function(part.expression) else f"({part.expression})"
 
 
-def unique_violation(store: TableStore, index: Index, value: Any, row: Row | None = None) -> IntegrityError:
+def unique_violation(store: StoredTable, index: Index, value: Any, row: Row | None = None) -> IntegrityError:
     """Two rows would share `value` in `index`. `row` is the new one."""
     return IntegrityError(
         f'duplicate key value violates unique constraint "{index.name}"',
@@ -121,7 +121,7 @@ def partition_violation(table: str) -> NoReturn:
     )
 
 
-def write_conflict(store: TableStore, key: Key, winner: int | None) -> ConflictError:
+def write_conflict(store: StoredTable, key: Key, winner: int | None) -> ConflictError:
     """Another transaction changed `key` first."""
     named = key_text(store, key)
     by = "" if winner is None else f" of node {winner}"
@@ -134,7 +134,7 @@ def write_conflict(store: TableStore, key: Key, winner: int | None) -> ConflictE
     )
 
 
-def read_conflict(store: TableStore, key: Key, winner: int | None) -> ConflictError:
+def read_conflict(store: StoredTable, key: Key, winner: int | None) -> ConflictError:
     """Another transaction changed what a SERIALIZABLE one has read."""
     named = key_text(store, key)
     by = "" if winner is None else f" of node {winner}"
@@ -147,7 +147,7 @@ def read_conflict(store: TableStore, key: Key, winner: int | None) -> ConflictEr
     )
 
 
-def pending_conflict(store: TableStore, named: str) -> ConflictError:
+def pending_conflict(store: StoredTable, named: str) -> ConflictError:
     """A prepared commit, whose outcome is not known yet, holds a key or value."""
     return ConflictError(
         f"{named} of table {store.name} is being changed by a commit whose outcome is not known yet",
@@ -236,7 +236,7 @@ def _are_new(index: Index, values: list[Any]) -> bool:
     return len(set(values)) == len(values) and not index.store.may_contain(index, values)
 
 
-def _are_kept(store: TableStore, index: Index, keys: Collection[Key], values: list[Any]) -> bool:
+def _are_kept(store: StoredTable, index: Index, keys: Collection[Key], values: list[Any]) -> bool:
     """Whether the committed rows of these keys have the same values: then nothing changes in the index."""
     former = store.get_many(keys)
     return all(former) and list(map(index.value_of, former)) == values
@@ -251,7 +251,7 @@ def _seen_elsewhere(overlay: Overlay, index: Index, value: Any, key: Key, snapsh
 
 
 def newest_violation(
-    store: TableStore,
+    store: StoredTable,
     writes: Mapping[Key, Row | None],
     indexes: Iterable[Index] | None = None,
     part: Mapping[Key, Row | None] | None = None,
@@ -275,7 +275,7 @@ def newest_violation(
 
 
 def index_violation(
-    store: TableStore, index: Index, writes: Mapping[Key, Row | None], part: Mapping[Key, Row | None] | None = None
+    store: StoredTable, index: Index, writes: Mapping[Key, Row | None], part: Mapping[Key, Row | None] | None = None
 ) -> IntegrityError | None:
     """Like `newest_violation` for one index, but the error of an expression is raised."""
     if part is None and type(writes) is SpilledWrites and writes.is_proven(index.name):
@@ -309,7 +309,7 @@ def index_violation(
 
 
 def _spilled_violation(
-    store: TableStore, index: Index, writes: SpilledWrites, part: Mapping[Key, Row | None] | None
+    store: StoredTable, index: Index, writes: SpilledWrites, part: Mapping[Key, Row | None] | None
 ) -> IntegrityError | None:
     may_repeat = index.unique and not writes.entries(index).is_distinct
     may_repeat = may_repeat and (part is not None or writes.entries(index).has_repeats())
@@ -354,7 +354,7 @@ def may_collide(overlay: Overlay, snapshot: int) -> bool:
     )
 
 
-def claimed_values(store: TableStore, rows: Collection[Row]) -> list[tuple[str, Any]]:
+def claimed_values(store: StoredTable, rows: Collection[Row]) -> list[tuple[str, Any]]:
     """The unique and excluding values, with the names of their indexes, that `rows` claim."""
     return [
         (index.name, value)
@@ -364,14 +364,14 @@ def claimed_values(store: TableStore, rows: Collection[Row]) -> list[tuple[str, 
     ]
 
 
-def _near_reservations(store: TableStore, writes: SpilledWrites) -> Iterator[Mapping[Key, Row | None]]:
+def _near_reservations(store: StoredTable, writes: SpilledWrites) -> Iterator[Mapping[Key, Row | None]]:
     """Yield the writes that have a key or a unique value which is reserved in memory."""
     yield from (writes.held([key]) for key in store.reserved.keys)
     for name, value in store.reserved.values:
         yield from (writes.held(writes.keys_with(one, value, 1)) for one in store.unique_indexes if one.name == name)
 
 
-def check_reservations(store: TableStore, writes: Mapping[Key, Row | None], holder: object) -> None:
+def check_reservations(store: StoredTable, writes: Mapping[Key, Row | None], holder: object) -> None:
     """Raise ConflictError if `writes` touch what another prepared commit has reserved."""
     reserved = store.reserved
     if not reserved:

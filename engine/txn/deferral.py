@@ -7,7 +7,7 @@ at commit, so committed data never violates a constraint.
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.foreign_keys import Reference
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -44,7 +44,7 @@ class Deferral:
         said = self._said.get(trigger.constraint_name, self._said.get(None, trigger.is_initially_deferred))
         return trigger.is_deferrable and said
 
-    def deferred_of(self, store: TableStore) -> frozenset[str]:
+    def deferred_of(self, store: StoredTable) -> frozenset[str]:
         """Return the deferred unique keys of a table."""
         return frozenset(key.name for key in store.deferrable_keys if self.is_deferred(key))
 
@@ -79,7 +79,7 @@ def deferrable_constraints(dictionary: Dictionary, table: Table) -> list[Deferra
 
 def named_constraints(
     definitions: "CatalogWithForeignKeys", names: Sequence[str] | None
-) -> tuple[list[Reference], list[tuple[TableStore, UniqueKey]]]:
+) -> tuple[list[Reference], list[tuple[StoredTable, UniqueKey]]]:
     """The deferrable foreign keys and unique keys of these names; of all names for None.
 
     Raises:

@@ -6,8 +6,8 @@ the reader's snapshot after the transaction has ended or moved to a newer one.
 
 from collections.abc import Collection
 
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.scan_state import scan_state
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.scan_state import scan_state
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.log.unapplied import SALVAGE_HINT, describe
-from exdbsql.engine.mvcc.disk.damaged_stores import make_unreadable
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import StoreDots
+from exdbsql.engine.mvcc.damaged_stores import make_unreadable
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.sizes import added_bytes
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.interruption import finish_publication
@@ -73,7 +73,7 @@ def needs_room(database: "EngineState", transaction: Transaction) -> bool:
     return sum(map(len, stored)) > limit or any(any(writes.values()) for writes in stored)
 
 
-def _needed_bytes(store: TableStore, writes: Writes) -> int:
+def _needed_bytes(store: StoredTable, writes: Writes) -> int:
     if type(writes) is SpilledWrites:  # an empty table takes over their files
         return writes.size if store.count() else 0
     return 2 * added_bytes(store, writes) if len(writes) > _FEW_ROWS else 0  # for the log and the table

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Literal, NamedTuple
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 
 Fate = Literal["kept", "converted", "discarded", "waiting", "dropped"]
 """Kept and converted rows rest on the assumption that equal names mean the same columns and labels."""
@@ -13,7 +13,7 @@ Fate = Literal["kept", "converted", "discarded", "waiting", "dropped"]
 class DoubtfulRows(NamedTuple):
     """The rows of `store` in their original form, or the `writes` of a commit to it. `columns` are the dropped ones."""
 
-    store: TableStore
+    store: StoredTable
     fate: Fate
     writes: Mapping[Key, Row | None] | None = None
     columns: tuple[int, ...] = ()

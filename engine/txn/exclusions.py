@@ -8,11 +8,11 @@ from collections.abc import Iterable, Mapping
 from itertools import chain
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.index import OUTSIDE, Index
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.values.spans import ConflictSet
 

@@ -21,18 +21,18 @@ from functools import cache
 from itertools import islice
 from typing import Final
 
-from exdbsql.engine.mvcc.batches import batches_of
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.batches import batches_of
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, ForeignKeyGraph, Reference, Value, Waivers
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes.relabelling import former_keys
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.table import ReferentialAction
 
-Changes = Sequence[tuple[TableStore, Mapping[Key, Row | None]]]
+Changes = Sequence[tuple[StoredTable, Mapping[Key, Row | None]]]
 Written = Mapping[int, Mapping[Key, Row | None]]
 """The writes of a commit by table id."""
 
@@ -46,7 +46,7 @@ def reference_violation(
     waivers: Waivers = NO_WAIVERS,
     *,
     runs_again: bool = True,
-    part: tuple[TableStore, Writes] | None = None,
+    part: tuple[StoredTable, Writes] | None = None,
 ) -> IntegrityError | ConflictError | None:
     """The first foreign key that `changes` would break among the newest rows, or None.
 
@@ -78,9 +78,9 @@ def reference_violation(
 
 def links_to_recheck(
     links: ForeignKeyGraph,
-    written: Sequence[TableStore],
-    before: Mapping[int, TableStore],
-    has_changed: Callable[[TableStore], bool],
+    written: Sequence[StoredTable],
+    before: Mapping[int, StoredTable],
+    has_changed: Callable[[StoredTable], bool],
 ) -> ForeignKeyGraph:
     """The foreign keys that the commit of a transaction with DDL checks again.
 
@@ -120,9 +120,9 @@ def subject_of(reference: Reference) -> tuple[object, ...]:
 
 def violation_of(
     reference: Reference,
-    written: Mapping[TableStore, Writes],
+    written: Mapping[StoredTable, Writes],
     waived: Collection[Value],
-    part: tuple[TableStore, Writes] | None,
+    part: tuple[StoredTable, Writes] | None,
     *,
     runs_again: bool = True,
 ) -> IntegrityError | ConflictError | None:
@@ -158,7 +158,7 @@ def _keeps_padding(reference: Reference, row: Row | None, value: Value) -> bool:
 
 
 def _made_values(
-    reference: Reference, writes_to: Callable[[TableStore], Writes | None], waived: Collection[Value]
+    reference: Reference, writes_to: Callable[[StoredTable], Writes | None], waived: Collection[Value]
 ) -> Callable[[Value], bool]:
     """Return a test whether a value is waived, or a written row has it."""
     if reference.tree is None:
@@ -175,7 +175,7 @@ def _made_in(reference: Reference, parents: Writes, waived: Collection[Value]) -
 
 
 def _new_orphans(
-    reference: Reference, batch: Writes, written: Mapping[TableStore, Writes], is_made: Callable[[Value], bool]
+    reference: Reference, batch: Writes, written: Mapping[StoredTable, Writes], is_made: Callable[[Value], bool]
 ) -> Iterator[Value]:
     """Yield the values of a batch of children that break rule 1. Orphans may exist, but their number must not grow."""
     read, children, is_gone = reference.child_value, written.get(reference.child, {}), {}
@@ -223,8 +223,8 @@ def left_behind(reference: Reference, value: Value, *, deleted: bool) -> Integri
 
 
 def relied_on(
-    links: ForeignKeyGraph, changes: Iterable[tuple[TableStore, Mapping[Key, Row | None]]]
-) -> Iterator[tuple[TableStore, Key]]:
+    links: ForeignKeyGraph, changes: Iterable[tuple[StoredTable, Mapping[Key, Row | None]]]
+) -> Iterator[tuple[StoredTable, Key]]:
     """Yield the unchanged rows that `changes` reference, which must be reserved until the outcome. They may repeat."""
     written = dict(changes)
     for store, writes in written.items():
@@ -237,7 +237,10 @@ def relied_on(
 
 
 def with_rewritten_orphans(
-    waivers: Waivers, links: ForeignKeyGraph, rebuilt: Mapping[TableStore, tuple[TableStore, object]], written: Written
+    waivers: Waivers,
+    links: ForeignKeyGraph,
+    rebuilt: Mapping[StoredTable, tuple[StoredTable, object]],
+    written: Written,
 ) -> Waivers:
     """Also waive the orphans that a commit overwrites in tables that it rebuilds, because those lack the old rows."""
     found = dict(waivers)

@@ -13,12 +13,12 @@ from dataclasses import field, replace
 from operator import attrgetter, itemgetter
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.computed_index import ComputedIndex
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.index_inputs import excludes_only_nulls
-from exdbsql.engine.mvcc.keys import value_reader
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.keys import value_reader
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.indexing.index_inputs import excludes_only_nulls
+from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.constraints import altered_table_conflict
 from exdbsql.engine.txn.reads import NEWEST_READS, Reads
 from exdbsql.engine.txn.reference_casts import Cast, column_cast, key_cast
@@ -79,8 +79,8 @@ class Reference:
     """
 
     key: ForeignKey
-    child: TableStore
-    parent: TableStore
+    child: StoredTable
+    parent: StoredTable
     child_name: str
     child_positions: tuple[int, ...]
     parent_positions: tuple[int, ...]
@@ -96,7 +96,7 @@ class Reference:
     uses_casts: Callable[[], bool]
     tree: ReferencedTree | None = None
     whole: "Reference | None" = None
-    _to_leaves: "dict[TableStore, Reference]" = field(default_factory=dict)
+    _to_leaves: "dict[StoredTable, Reference]" = field(default_factory=dict)
 
     @property
     def name(self) -> tuple[str, str]:
@@ -114,11 +114,11 @@ class Reference:
         return self.parents.index.is_primary and self.parents.reorder is None and self.tree is None
 
     @property
-    def parent_stores(self) -> tuple[TableStore, ...]:
+    def parent_stores(self) -> tuple[StoredTable, ...]:
         """The referenced table and its partitions."""
         return (self.parent,) if self.tree is None else (self.parent, *self.tree.tables)
 
-    def to_leaf(self, store: TableStore) -> "Reference":
+    def to_leaf(self, store: StoredTable) -> "Reference":
         """The reference to one leaf of `tree`."""
         if (found := self._to_leaves.get(store)) is None:
             assert self.tree is not None
@@ -291,7 +291,7 @@ class Reference:
         )
 
 
-def _refuse_made_anew(store: TableStore, reads: Reads) -> None:
+def _refuse_made_anew(store: StoredTable, reads: Reads) -> None:
     """What `Transaction.check_tables` does for the tables that a statement names."""
     if store.rebuilt_at > reads.snapshot:
         raise altered_table_conflict(store.name)
@@ -308,9 +308,9 @@ class ForeignKeyGraph:
         uses_casts: tells whether :mod:`.reference_casts` applies. An activation also reaches open transactions.
     """
 
-    outgoing: Mapping[TableStore, tuple[Reference, ...]] = field(default_factory=dict)
-    incoming: Mapping[TableStore, tuple[Reference, ...]] = field(default_factory=dict)
-    trees: Mapping[TableStore, ReferencedTree] = field(default_factory=dict)
+    outgoing: Mapping[StoredTable, tuple[Reference, ...]] = field(default_factory=dict)
+    incoming: Mapping[StoredTable, tuple[Reference, ...]] = field(default_factory=dict)
+    trees: Mapping[StoredTable, ReferencedTree] = field(default_factory=dict)
     uses_casts: Callable[[], bool] = lambda: True
 
     def __bool__(self) -> bool:
@@ -323,9 +323,9 @@ NO_LINKS: Final = ForeignKeyGraph()
 def relinked(
     links: ForeignKeyGraph,
     dictionary: Dictionary,
-    replaced: Iterable[tuple[TableStore | None, Table | None]],
-    store_of: Callable[[Table], TableStore],
-    indexes: Mapping[TableStore, Mapping[str, Index]] | None = None,
+    replaced: Iterable[tuple[StoredTable | None, Table | None]],
+    store_of: Callable[[Table], StoredTable],
+    indexes: Mapping[StoredTable, Mapping[str, Index]] | None = None,
 ) -> ForeignKeyGraph:
     """The graph after DDL. Only the references from and to the changed tables are made again.
 
@@ -346,9 +346,9 @@ def relinked(
     stale, children = _affected(links, dictionary, replaced, store_of, known)
     if not stale and not children:
         return before
-    trees: dict[TableStore, ReferencedTree] = {}
-    outgoing: dict[TableStore, tuple[Reference, ...]] = dict.fromkeys(stale, ())
-    incoming: dict[TableStore, tuple[Reference, ...]] = {}
+    trees: dict[StoredTable, ReferencedTree] = {}
+    outgoing: dict[StoredTable, tuple[Reference, ...]] = dict.fromkeys(stale, ())
+    incoming: dict[StoredTable, tuple[Reference, ...]] = {}
     for store in stale:
         for old in links.outgoing[store]:
             listed = incoming.get(old.parent) or links.incoming[old.parent]
@@ -373,8 +373,8 @@ def relinked(
 
 
 def _edited(
-    before: Mapping[TableStore, tuple[Reference, ...]], changed: dict[TableStore, tuple[Reference, ...]]
-) -> Mapping[TableStore, tuple[Reference, ...]]:
+    before: Mapping[StoredTable, tuple[Reference, ...]], changed: dict[StoredTable, tuple[Reference, ...]]
+) -> Mapping[StoredTable, tuple[Reference, ...]]:
     persistent = before if isinstance(before, PersistentMap) else PersistentMap(before)
     emptied = [store for store, references in changed.items() if not references]
     return persistent.edited([item for item in changed.items() if item[1]], emptied)
@@ -383,15 +383,15 @@ def _edited(
 def _affected(
     links: ForeignKeyGraph,
     dictionary: Dictionary,
-    replaced: Iterable[tuple[TableStore | None, Table | None]],
-    store_of: Callable[[Table], TableStore],
-    indexes: Mapping[TableStore, Mapping[str, Index]],
-) -> tuple[set[TableStore], dict[int, Table]]:
+    replaced: Iterable[tuple[StoredTable | None, Table | None]],
+    store_of: Callable[[Table], StoredTable],
+    indexes: Mapping[StoredTable, Mapping[str, Index]],
+) -> tuple[set[StoredTable], dict[int, Table]]:
     """The stores whose references are outdated, and the tables that need new ones, by id."""
-    stale: set[TableStore] = set()
+    stale: set[StoredTable] = set()
     children: dict[int, Table] = {}
     outdated: list[Reference] = []
-    roots: dict[TableStore, None] = {}
+    roots: dict[StoredTable, None] = {}
     for old, table in replaced:
         roots |= {root: None for root, tree in links.trees.items() if old is root or tree.is_changed_by(old, table)}
         if table is not None and table.foreign_keys:
@@ -413,10 +413,10 @@ def _affected(
 def _reference(
     key: ForeignKey,
     child_table: Table,
-    child: TableStore,
+    child: StoredTable,
     parent_table: Table,
-    parent: TableStore,
-    indexes: Mapping[TableStore, Mapping[str, Index]],
+    parent: StoredTable,
+    indexes: Mapping[StoredTable, Mapping[str, Index]],
     tree: ReferencedTree | None,
     uses_casts: Callable[[], bool],
 ) -> Reference:
@@ -466,7 +466,7 @@ def _reference(
 
 
 def _parent_side(
-    key: ForeignKey, table: Table, store: TableStore, indexes: Mapping[TableStore, Mapping[str, Index]]
+    key: ForeignKey, table: Table, store: StoredTable, indexes: Mapping[StoredTable, Mapping[str, Index]]
 ) -> tuple[tuple[int, ...], Callable[[Row], Value], Lookup]:
     """The positions of the referenced columns, their reader and their unique index."""
     positions = table.column_positions(key.parent_columns)

@@ -16,7 +16,7 @@ from collections.abc import Iterable
 from dataclasses import astuple, field
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.types.key_encoding import encode_key
 

@@ -16,7 +16,7 @@ others have changed. When old versions accumulate, the pruning thread finds thes
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.mvcc.overlay import changed_among
+from exdbsql.engine.mvcc.tables.overlay import changed_among
 from exdbsql.engine.txn.transaction import Released, Transaction
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED
 from exdbsql.schema.errors import Error

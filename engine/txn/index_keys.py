@@ -9,12 +9,12 @@ from dataclasses import field
 from itertools import islice
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.computed_index import ComputedIndex, Known
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.index import OUTSIDE
-from exdbsql.engine.mvcc.keys import canonical
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.keys import canonical
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex, Known
+from exdbsql.engine.mvcc.tables.index import OUTSIDE
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base import outside_data
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
@@ -94,7 +94,7 @@ class CostlyKeys:
 
     __slots__ = ("_known",)
 
-    def __init__(self, changes: Iterable[tuple[TableStore, Writes]] = ()) -> None:
+    def __init__(self, changes: Iterable[tuple[StoredTable, Writes]] = ()) -> None:
         self._known: dict[ComputedIndex, Known] = {}
         self.extended(changes, {})
 
@@ -106,7 +106,7 @@ class CostlyKeys:
         for index in self._known:
             index.known.pop(self, None)
 
-    def add(self, store: TableStore, writes: Writes, sent: IndexKeys | None = None) -> None:
+    def add(self, store: StoredTable, writes: Writes, sent: IndexKeys | None = None) -> None:
         """Take the values that it lacks from `sent`, or compute them."""
         if not store.costly_indexes or type(writes) is SpilledWrites:
             return
@@ -117,14 +117,14 @@ class CostlyKeys:
                 new = sent.claimed.get(index.name) or sent.new.get(index.name, {})
                 self._known[index] = _computed(index, writes, new, sent.old.get(index.name, {}))
 
-    def extended(self, changes: Iterable[tuple[TableStore, Writes]], sent: Mapping[int, IndexKeys]) -> "CostlyKeys":
+    def extended(self, changes: Iterable[tuple[StoredTable, Writes]], sent: Mapping[int, IndexKeys]) -> "CostlyKeys":
         """Call `add` for each table, with the keys under its id, and return this object."""
         for store, writes in changes:
             self.add(store, writes, sent.get(store.definition.id))
         return self
 
     @in_own_context
-    def for_entry(self, store: TableStore, writes: Writes) -> IndexKeys:
+    def for_entry(self, store: StoredTable, writes: Writes) -> IndexKeys:
         """Return what other nodes need. The caller sets its position."""
         self.add(store, writes)
         keys = IndexKeys(0)

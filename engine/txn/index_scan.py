@@ -5,12 +5,12 @@ from itertools import chain, filterfalse, islice
 from operator import itemgetter
 from typing import Any
 
-from exdbsql.engine.mvcc.batches import FIRST_BATCH, GROWTH, rows_of_keys
-from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
-from exdbsql.engine.mvcc.keys import TOP
-from exdbsql.engine.mvcc.sorted_set import Bound
-from exdbsql.engine.mvcc.storage import View
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.batches import FIRST_BATCH, GROWTH, rows_of_keys
+from exdbsql.engine.mvcc.base.keys import TOP
+from exdbsql.engine.mvcc.base.sorted_set import Bound
+from exdbsql.engine.mvcc.tables.index import ALL_GROUPS, Index
+from exdbsql.engine.mvcc.tables.storage import View
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.preemption import yielding
 
 
@@ -27,7 +27,7 @@ def read_whole(txn: View, index: Index, start: Bound, stop: Bound) -> Iterable[A
     return chain(rows_of_keys(store, list(filterfalse(overlay.writes.__contains__, keys)), snapshot), own)
 
 
-def by_keys(get_many: Callable[..., list[Any]], store: TableStore, keys: Iterable[Any]) -> Iterator[Any]:
+def by_keys(get_many: Callable[..., list[Any]], store: StoredTable, keys: Iterable[Any]) -> Iterator[Any]:
     """Call `Reads.get_many`, or its form for items, for one batch of keys at a time."""
     rest = iter(yielding(keys))
     while batch := list(islice(rest, store.batch_rows())):

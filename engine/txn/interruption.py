@@ -8,27 +8,27 @@ propagates.
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.staged_batch import apply_spilled
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import StoreDots
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.staged_batch import apply_spilled
+from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
+from exdbsql.engine.mvcc.tables.table import StoredTable
 
 
 class Publisher(Protocol):
     """The database state that a publication updates."""
 
     head: tuple[int, int]
-    unpruned: dict[TableStore, None]
+    unpruned: dict[StoredTable, None]
     memory_used: int
-    tables_by_id: dict[int, TableStore]
+    tables_by_id: dict[int, StoredTable]
 
 
 def finish_publication(
     database: Publisher,
     version: int,
     position: int,
-    changes: Sequence[tuple[TableStore, Mapping[Key, Row | None]]],
+    changes: Sequence[tuple[StoredTable, Mapping[Key, Row | None]]],
     dots: Sequence[StoreDots],
 ) -> None:
     """Complete the publication of `version`, retrying after further interrupts."""
@@ -43,7 +43,7 @@ def _finish(
     database: Publisher,
     version: int,
     position: int,
-    changes: Sequence[tuple[TableStore, Mapping[Key, Row | None]]],
+    changes: Sequence[tuple[StoredTable, Mapping[Key, Row | None]]],
     dots: Sequence[StoreDots],
 ) -> None:
     for store, _ in changes:

@@ -6,8 +6,8 @@ from typing import Any, NamedTuple
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.record_file import RecordFile
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 Rows = dict[Key, Row | None]

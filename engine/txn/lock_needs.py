@@ -14,11 +14,11 @@
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from exdbsql.engine.mvcc.batches import batches_of
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.batches import batches_of
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.row_locker import Need, Space
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.waivers import is_enforced
@@ -31,12 +31,12 @@ RowChange = tuple[Key, Row | None, Row | None]
 NewValues = list[tuple[Index, list[Any]]]
 
 
-def rows_of(store: TableStore) -> Space:
+def rows_of(store: StoredTable) -> Space:
     """The lock space of a table's rows."""
     return ("row", store.definition.id)
 
 
-def key_columns(store: TableStore) -> list[int]:
+def key_columns(store: StoredTable) -> list[int]:
     """The positions of the columns that a foreign key could reference."""
     columns = set() if store.primary is None else set(store.primary.positions)
     for index in store.unique_indexes:
@@ -45,7 +45,7 @@ def key_columns(store: TableStore) -> list[int]:
     return sorted(columns)
 
 
-def row_changes(txn: Transaction, store: TableStore) -> Iterator[list[RowChange]]:
+def row_changes(txn: Transaction, store: StoredTable) -> Iterator[list[RowChange]]:
     """Yield the transaction's changes of a table: all at once, or in batches if they are spilled."""
     for writes in batches_of(txn.by_table[store].writes) if store in txn.by_table else ():
         if preempted:
@@ -53,11 +53,11 @@ def row_changes(txn: Transaction, store: TableStore) -> Iterator[list[RowChange]
         yield list(zip(writes, store.get_many(writes, txn.snapshot), writes.values(), strict=True))
 
 
-def _locks_new_keys(txn: Transaction, store: TableStore) -> bool:
+def _locks_new_keys(txn: Transaction, store: StoredTable) -> bool:
     return not (txn.is_bulk and txn.by_table[store].is_spilled)
 
 
-def _replaced_keys(store: TableStore, changes: list[RowChange]) -> list[Key]:
+def _replaced_keys(store: StoredTable, changes: list[RowChange]) -> list[Key]:
     """The committed rows that are deleted, or in which a unique column changes."""
     columns = key_columns(store)
     return [
@@ -68,7 +68,7 @@ def _replaced_keys(store: TableStore, changes: list[RowChange]) -> list[Key]:
     ]
 
 
-def new_values(store: TableStore, changes: list[RowChange]) -> NewValues:
+def new_values(store: StoredTable, changes: list[RowChange]) -> NewValues:
     """For each unique index and exclusion constraint, the values that the rows did not have before."""
     found: NewValues = []
     for index in (*store.unique_indexes, *store.exclusions):
@@ -99,7 +99,7 @@ def holders(index: Index, value: Any) -> Iterable[tuple[Any, Key]]:
     return [(value, key) for key in index.store.lookup(index, (value,))]
 
 
-def commit_needs(txn: Transaction, store: TableStore) -> Iterator[Need]:
+def commit_needs(txn: Transaction, store: StoredTable) -> Iterator[Need]:
     """The locks that the statements of an optimistic transaction would have taken for a table."""
     locks_new = _locks_new_keys(txn, store)
     for changes in row_changes(txn, store):
@@ -114,7 +114,7 @@ def commit_needs(txn: Transaction, store: TableStore) -> Iterator[Need]:
         yield from _reference_needs(txn, store, changes, only_deferred=False)
 
 
-def deferred_needs(txn: Transaction, store: TableStore) -> Iterator[Need]:
+def deferred_needs(txn: Transaction, store: StoredTable) -> Iterator[Need]:
     """The locks of a table's checks that were deferred until now."""
     deferred, own = txn.deferral.deferred_of(store), txn.by_table[store].writes
     for changes in row_changes(txn, store):
@@ -128,7 +128,7 @@ def deferred_needs(txn: Transaction, store: TableStore) -> Iterator[Need]:
 
 
 def _reference_needs(
-    txn: Transaction, store: TableStore, changes: list[RowChange], *, only_deferred: bool
+    txn: Transaction, store: StoredTable, changes: list[RowChange], *, only_deferred: bool
 ) -> Iterator[Need]:
     if not is_enforced(txn, store):
         return

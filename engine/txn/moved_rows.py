@@ -11,8 +11,8 @@ from collections.abc import Collection, Mapping
 from operator import itemgetter
 from typing import Final
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.constraints import write_conflict
 from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.errors import ConflictError
@@ -37,7 +37,7 @@ class MovingWrites(dict[Key, Row | None]):
         self.origins = origins
 
 
-def record_moves(store: TableStore, version: int, origins: Origins) -> None:
+def record_moves(store: StoredTable, version: int, origins: Origins) -> None:
     """Add the moves of a commit to `store.moves`, before its rows are applied."""
     targets = {origin: key for key, origin in origins.items() if origin is not None and key is not None}
     departed = dict.fromkeys(origins.get(None) or (), _DEPARTED)
@@ -49,7 +49,7 @@ def with_origins_of(model: Mapping[Key, Row | None], writes: Mapping[Key, Row | 
     return MovingWrites(writes, model.origins) if isinstance(model, MovingWrites) else writes
 
 
-def moved_keys(store: TableStore, keys: Collection[Key], snapshot: int) -> dict[Key, Key | None]:
+def moved_keys(store: StoredTable, keys: Collection[Key], snapshot: int) -> dict[Key, Key | None]:
     """The present keys of those rows of a snapshot that have moved. A row that another has replaced has None."""
     commits, moved = store.moves, dict[Key, Key | None]()
     origins = {key: key for key in keys}
@@ -68,7 +68,7 @@ def moved_keys(store: TableStore, keys: Collection[Key], snapshot: int) -> dict[
     return {key: moved[key] for key in keys if key in moved}
 
 
-def with_guessed_origins(store: TableStore, writes: Mapping[Key, Row | None]) -> Mapping[Key, Row | None]:
+def with_guessed_origins(store: StoredTable, writes: Mapping[Key, Row | None]) -> Mapping[Key, Row | None]:
     """An entry below feature level 3 has no origins. Its deleted and its new rows are paired in their order."""
     if store.key_of is None or isinstance(writes, MovingWrites) or all(writes.values()):
         return writes

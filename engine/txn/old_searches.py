@@ -9,12 +9,12 @@ from contextlib import suppress
 from typing import Final
 from weakref import ref
 
-from exdbsql.engine.mvcc.inverted_scan import Branch
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.scan_state import scan_state
-from exdbsql.engine.mvcc.storage import View
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.tables.inverted_scan import Branch
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.scan_state import scan_state
+from exdbsql.engine.mvcc.tables.storage import View
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import ConflictError
 
 _MANY_CANDIDATES: Final = 256
@@ -22,7 +22,7 @@ _PLAIN_SEARCHES: Final = 2
 
 
 def search_old(
-    view: View, store: TableStore, branches: Sequence[Branch], most: int, published: int
+    view: View, store: StoredTable, branches: Sequence[Branch], most: int, published: int
 ) -> list[Key] | None:
     """Like `Storage.search` for a view. All commits up to the version `published` are complete."""
     if not store.is_frozen_at(view.snapshot):
@@ -34,7 +34,7 @@ def search_old(
 
 
 def _search_later_version(
-    view: View, store: TableStore, branches: Sequence[Branch], most: int, published: int
+    view: View, store: StoredTable, branches: Sequence[Branch], most: int, published: int
 ) -> list[Key] | None:
     known = scan_state(view)
     indexes, own = tuple(ref(index) for index, _ in branches), view.by_table.get(store)

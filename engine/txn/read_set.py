@@ -16,10 +16,10 @@ costly index, because validation holds the commit lock.
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.sorted_set import within
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.sorted_set import within
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 
 Range = tuple[Any, Any, bool, bool]
 """(low, high, low inclusive, high inclusive), as ``Reads.range`` takes them."""
@@ -83,4 +83,4 @@ def lies_in(index: Index, row: Row, ranges: Iterable[Range]) -> bool:
     return any(within(entry, *index.order.bounds(*one)) for one in ranges)
 
 
-ReadSet = dict[TableStore, TableReads]
+ReadSet = dict[StoredTable, TableReads]

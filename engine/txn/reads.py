@@ -1,6 +1,6 @@
 """The read methods that compiled SQL calls. They see the snapshot and the transaction's own writes.
 
-They use only the storage interface (:mod:`exdbsql.engine.mvcc.storage`).
+They use only the storage interface (:mod:`exdbsql.engine.mvcc.tables.storage`).
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -8,16 +8,16 @@ from itertools import chain, filterfalse, islice
 from operator import countOf, itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.batches import FIRST_BATCH, batches_of
-from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
-from exdbsql.engine.mvcc.inverted_scan import Branch
-from exdbsql.engine.mvcc.keys import AFTER, canonical
-from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
-from exdbsql.engine.mvcc.sorted_set import Bound
-from exdbsql.engine.mvcc.storage import NEWEST, View
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.term_search import Matches, StreamedMatches
-from exdbsql.engine.mvcc.versions import ROWS, Key, Row
+from exdbsql.engine.mvcc.base.batches import FIRST_BATCH, batches_of
+from exdbsql.engine.mvcc.base.keys import AFTER, canonical
+from exdbsql.engine.mvcc.base.sorted_set import Bound
+from exdbsql.engine.mvcc.base.versions import ROWS, Key, Row
+from exdbsql.engine.mvcc.indexing.term_search import Matches, StreamedMatches
+from exdbsql.engine.mvcc.tables.index import ALL_GROUPS, Index
+from exdbsql.engine.mvcc.tables.inverted_scan import Branch
+from exdbsql.engine.mvcc.tables.shortcuts import SHORT_RANGE
+from exdbsql.engine.mvcc.tables.storage import NEWEST, View
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.index_scan import (
     by_keys,
     read_whole,
@@ -55,7 +55,7 @@ class Reads(View):
     _database: "EngineState"
     position: int
 
-    def get(self, store: TableStore, key: Key) -> Row | None:
+    def get(self, store: StoredTable, key: Key) -> Row | None:
         """The row with this key, or None."""
         if store in self.by_table and key in (writes := self.by_table[store].writes):
             return writes[key]
@@ -64,16 +64,16 @@ class Reads(View):
             return store.get(key, self.snapshot)
         return row
 
-    def get_many(self, store: TableStore, keys: Collection[Key]) -> list[Row]:
+    def get_many(self, store: StoredTable, keys: Collection[Key]) -> list[Row]:
         """The rows with these keys, which are distinct; those that are not there are left out."""
         rows = Reads.get_each(self, store, keys) if store in self.by_table else store.get_many(keys, self.snapshot)
         return [*filter(None, rows)]
 
-    def get_many_items(self, store: TableStore, keys: Collection[Key]) -> list[tuple[Key, Row]]:
+    def get_many_items(self, store: StoredTable, keys: Collection[Key]) -> list[tuple[Key, Row]]:
         """As `get_many`, with the keys."""
         return [(key, row) for key, row in zip(keys, self.get_each(store, keys), strict=True) if row is not None]
 
-    def get_each(self, store: TableStore, keys: Collection[Key]) -> list[Row | None]:
+    def get_each(self, store: StoredTable, keys: Collection[Key]) -> list[Row | None]:
         """The row of each key, or None; in the order of the keys, which may repeat."""
         rows = store.get_many(keys, self.snapshot)
         if store not in self.by_table:
@@ -81,18 +81,18 @@ class Reads(View):
         writes = self.by_table[store].writes
         return list(map((writes if isinstance(writes, dict) else writes.held(keys)).get, keys, rows))
 
-    def rows(self, store: TableStore) -> Collection[Row]:
+    def rows(self, store: StoredTable) -> Collection[Row]:
         """All rows, in no particular order. Those of a table on disk are read on demand."""
         rows = self._merged(store).values()
         return rows if store.is_on_disk else list(rows)
 
-    def scan(self, store: TableStore) -> Sequence[Row]:
+    def scan(self, store: StoredTable) -> Sequence[Row]:
         """Like `rows`, in a list that may be shared and must never be modified."""
         lists = self._lists(store, (ROWS,))
         return list(self._merged(store).values()) if lists is None else lists[0]
 
     def scan_in_batches(
-        self, store: TableStore, columns: frozenset[int] | None = None, keyed: bool = False
+        self, store: StoredTable, columns: frozenset[int] | None = None, keyed: bool = False
     ) -> Iterable[Row]:
         """Like `scan`, but it makes no copy of the table where there is no cached list. See `StreamingScan`."""
         if keyed or reads_disk(self, store):
@@ -101,7 +101,7 @@ class Reads(View):
         lists = self.cached_lists(store, ROWS)
         return TableScan(self, store) if lists is None else lists[0]
 
-    def cached_lists(self, store: TableStore, *positions: int) -> list[list[Any]] | None:
+    def cached_lists(self, store: StoredTable, *positions: int) -> list[list[Any]] | None:
         """Like `columns`. Return None if the table cannot cache them. The caller then uses a `TableScan`."""
         self.record_scan(store)
         room = None if self._database.memory_limit is None else self._database.room_for_scans()
@@ -109,10 +109,10 @@ class Reads(View):
             return None
         return self._lists(store, positions)
 
-    def record_scan(self, store: TableStore) -> None:
+    def record_scan(self, store: StoredTable) -> None:
         """Record that a result depends on all rows of a table. Only SERIALIZABLE needs this."""
 
-    def columns(self, store: TableStore, *positions: int) -> list[list[Any]]:
+    def columns(self, store: StoredTable, *positions: int) -> list[list[Any]]:
         """The values of some columns of all rows, each a list, in the same order of rows; shared as those of `scan`."""
         lists = self._lists(store, positions)
         if lists is not None:
@@ -122,8 +122,8 @@ class Reads(View):
         rows = list(self._merged(store).values())
         return [list(map(itemgetter(position), rows)) for position in positions]
 
-    def fixed_columns(self, store: TableStore, *lists: tuple[int, list[Any], int]) -> list[list[int]] | None:
-        """Columns that `columns` gave, as integers (:mod:`exdbsql.engine.mvcc.fixed_point`), or None; `lists` are
+    def fixed_columns(self, store: StoredTable, *lists: tuple[int, list[Any], int]) -> list[list[int]] | None:
+        """Columns that `columns` gave, as integers (:mod:`exdbsql.engine.mvcc.base.fixed_point`), or None; `lists` are
         position, values and scale.
         """
         database = self._database
@@ -132,22 +132,22 @@ class Reads(View):
         made = [numbers for numbers in found if numbers is not None]
         return made if len(made) == len(found) else None
 
-    def _lists(self, store: TableStore, positions: Sequence[int]) -> list[list[Any]] | None:
+    def _lists(self, store: StoredTable, positions: Sequence[int]) -> list[list[Any]] | None:
         """Rows and columns from lists that the table keeps; None if they do not have what this transaction sees."""
         database = self._database
         room = None if database.memory_limit is None else database.room_for_scans()
         overlay = self.by_table.get(store)
         return store.storage.cached_columns(self.snapshot, positions, None if overlay is None else overlay.writes, room)
 
-    def items(self, store: TableStore) -> Collection[tuple[Key, Row]]:
+    def items(self, store: StoredTable) -> Collection[tuple[Key, Row]]:
         """All (key, row), in no particular order."""
         return self._merged(store).items()
 
-    def keys(self, store: TableStore) -> list[Key]:
+    def keys(self, store: StoredTable) -> list[Key]:
         """All keys, in no particular order."""
         return list(self._merged(store))
 
-    def count(self, store: TableStore) -> int:
+    def count(self, store: StoredTable) -> int:
         """How many rows there are."""
         known, overlay = store.count_at(self.snapshot), self.by_table.get(store)
         if known is not None:
@@ -160,7 +160,7 @@ class Reads(View):
             return sum(1 for _ in StreamingScan(self, store, frozenset(), False))
         return sum(map(len, TableScan(self, store).batches())) if is_large(store) else len(self._merged(store))
 
-    def _merged(self, store: TableStore) -> Mapping[Key, Row]:
+    def _merged(self, store: StoredTable) -> Mapping[Key, Row]:
         return store.rows_at(self.snapshot, self.by_table[store].writes if store in self.by_table else None)
 
     def seek(self, index: Index, value: Any, columns: frozenset[int] | None = None) -> Iterable[Row]:
@@ -199,7 +199,9 @@ class Reads(View):
             return list(zip(keys, store.get_many(keys, self.snapshot), strict=True))
         return [item for value in values for item in store.seek(self, index, value, True)]
 
-    def search(self, store: TableStore, branches: Sequence[Branch], most: int, with_keys: bool) -> Iterable[Any] | None:
+    def search(
+        self, store: StoredTable, branches: Sequence[Branch], most: int, with_keys: bool
+    ) -> Iterable[Any] | None:
         """Rows, or items, that include all matches in inverted indexes. None if there may be more than `most`."""
         if self.snapshot < store.changed_at < NEWEST:
             keys = search_old(self, store, branches, most, self._database.head[0])
@@ -217,7 +219,7 @@ class Reads(View):
 
     def range(
         self,
-        index: Index | TableStore,
+        index: Index | StoredTable,
         low: Any = None,
         high: Any = None,
         low_inclusive: bool = True,
@@ -312,7 +314,7 @@ class Reads(View):
 
     def range_items(
         self,
-        index: Index | TableStore,
+        index: Index | StoredTable,
         low: Any = None,
         high: Any = None,
         low_inclusive: bool = True,
@@ -340,7 +342,7 @@ NEWEST_READS: Final = Reads()
 NEWEST_READS.by_table, NEWEST_READS.snapshot = {}, NEWEST
 
 
-def primary_of(store: TableStore) -> Index:
+def primary_of(store: StoredTable) -> Index:
     """The primary key of a table as an index; ProgrammingError if it has none."""
     if store.primary is None:
         raise ProgrammingError(f"table {store.name} has no primary key", sqlstate=UNDEFINED_OBJECT)

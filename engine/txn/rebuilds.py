@@ -14,20 +14,20 @@ from functools import partial
 from typing import Any
 
 from exdbsql.engine.builds.builder import Builder, Builds
+from exdbsql.engine.mvcc.base.derived_rows import Convert, Rows, disk_of
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import FixedRows
 from exdbsql.engine.mvcc.builds.slices import row_slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.computed_index import ComputedIndex, make_index
-from exdbsql.engine.mvcc.definition_compiler import compiler
-from exdbsql.engine.mvcc.derived_rows import Convert, Rows, disk_of
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.value_check import ValueCheck
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.inverted_index import make_inverted_index, with_companions
 from exdbsql.engine.mvcc.places import new_table, place_on_disk
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.spill.value_check import ValueCheck
+from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex, make_index
+from exdbsql.engine.mvcc.tables.definition_compiler import compiler
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.inverted_index import make_inverted_index, with_companions
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.constraints import index_value_text
 from exdbsql.schema.base.overrides import active_overrides, overriding
 from exdbsql.schema.changes.relabelling import key_relabelling
@@ -43,7 +43,7 @@ RowChange = Callable[[Row], Row]
 
 
 def build_index(
-    store: TableStore,
+    store: StoredTable,
     definition: IndexDef,
     dictionary: Dictionary,
     *,
@@ -78,7 +78,7 @@ def compiles_current_values() -> bool:
     return active_overrides() is None
 
 
-def empty_index(store: TableStore, definition: IndexDef, dictionary: Dictionary) -> Index:
+def empty_index(store: StoredTable, definition: IndexDef, dictionary: Dictionary) -> Index:
     """An index of any kind without entries, not part of the table yet."""
     if definition.exclusion is not None:
         compile = partial(compiler().index_function, store.definition, definition, dictionary)
@@ -124,7 +124,7 @@ def has_labels_of(new: SqlType, old: SqlType) -> bool:
 
 
 def rebuilt(
-    old: TableStore,
+    old: StoredTable,
     definition: Table,
     dictionary: Dictionary,
     rows: Mapping[Key, Row],
@@ -132,7 +132,7 @@ def rebuilt(
     change: RowChange | None = None,
     *,
     may_fail: bool = True,
-) -> TableStore:
+) -> StoredTable:
     """Build a table for `definition` from `rows` of `old`, converted by `change`. See `build_index` for `may_fail`.
 
     Raises:
@@ -151,7 +151,7 @@ def rebuilt(
     return store
 
 
-def fill_rekeyed(builder: Builder, old: TableStore, store: TableStore, rows: Rows, convert: Convert) -> None:
+def fill_rekeyed(builder: Builder, old: StoredTable, store: StoredTable, rows: Rows, convert: Convert) -> None:
     """Give a new table without indexes the converted `rows` of `old`. If they stream from disk, it is on disk too."""
     if (disk := disk_of(rows)) is not None:
         place_on_disk(store, disk)
@@ -180,7 +180,7 @@ def _refuse(index: Index, value: Any) -> None:
     raise _duplicate(index, value)
 
 
-def share_history(old: TableStore, store: TableStore) -> None:
+def share_history(old: StoredTable, store: StoredTable) -> None:
     """Give the successor of a table what is recorded about its keys, which stay the same."""
     store.touched, store.distributed, store.reserved = old.touched, old.distributed, old.reserved
 
@@ -196,7 +196,7 @@ def key_definition(table: Table, key: UniqueKey) -> IndexDef:
     return IndexDef(key.name, table.name, columns, unique=True, nulls_not_distinct=key.nulls_not_distinct)
 
 
-def rekeyed(old: TableStore, store: TableStore, rows: Mapping[Key, Row], change: RowChange | None) -> dict[Key, Row]:
+def rekeyed(old: StoredTable, store: StoredTable, rows: Mapping[Key, Row], change: RowChange | None) -> dict[Key, Row]:
     """The rows of `old`, changed, under the keys that `store` gives them.
 
     Raises:
@@ -214,25 +214,25 @@ def rekeyed(old: TableStore, store: TableStore, rows: Mapping[Key, Row], change:
     return made
 
 
-def loses_key(old: TableStore, store: TableStore) -> bool:
+def loses_key(old: StoredTable, store: StoredTable) -> bool:
     """Whether the primary keys of `old` become row ids in `store`. A cluster changes no node-local key otherwise."""
     return old.key_of is not None and store.key_of is None
 
 
-def key_change(old: TableStore, store: TableStore) -> Callable[[Key], Key] | None:
+def key_change(old: StoredTable, store: StoredTable) -> Callable[[Key], Key] | None:
     """The function that gives a key of `old` its form in `store`. None if the keys stay as they are, or are all new."""
     if loses_key(old, store):
         return row_id_of_key
     return key_relabelling(old.definition, store.definition) if takes_writes(old, store) else None
 
 
-def takes_writes(old: TableStore, store: TableStore) -> bool:
+def takes_writes(old: StoredTable, store: StoredTable) -> bool:
     """Whether `moved_writes` can tell which rows of `store` the pending writes to `old` mean."""
     return same_key(old.definition, store.definition, or_wider=old.kind is not REPLICATED) or loses_key(old, store)
 
 
 def moved_writes(
-    old: TableStore, store: TableStore, writes: Mapping[Key, Row | None], change: RowChange | None
+    old: StoredTable, store: StoredTable, writes: Mapping[Key, Row | None], change: RowChange | None
 ) -> Mapping[Key, Row | None]:
     """Convert pending writes to `old` for its replacement `store`."""
     if isinstance(writes, SpilledWrites):
@@ -252,7 +252,7 @@ def row_id_of_key(key: Key) -> Key:
     return key if type(key) is tuple else (key,)
 
 
-def duplicate_key(store: TableStore, key: Key) -> IntegrityError:
+def duplicate_key(store: StoredTable, key: Key) -> IntegrityError:
     """Return the error for a primary key that several rows of a new table have."""
     assert store.primary is not None
     return _duplicate(store.primary, key)

@@ -7,8 +7,8 @@ single leaves are made on first use, because both tables may have many partition
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import bounds_of
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -31,15 +31,15 @@ class ReferencedTree:
         self,
         dictionary: Dictionary,
         root: Table,
-        store_of: Callable[[Table], TableStore],
-        indexes: Mapping[TableStore, Mapping[str, Index]],
+        store_of: Callable[[Table], StoredTable],
+        indexes: Mapping[StoredTable, Mapping[str, Index]],
     ) -> None:
         self.dictionary, self.root = dictionary, root
         self.tables = {store_of(table): table for table in subtree_of(dictionary, root)[1:]}
         self.partitions = {table.name: store for store, table in self.tables.items()}
         self.indexes = {store: indexes.get(store, store.indexes) for store in self.tables}
 
-    def leaf_for(self, reference: "Reference", value: Any) -> TableStore | None:
+    def leaf_for(self, reference: "Reference", value: Any) -> StoredTable | None:
         """The leaf for a value of a foreign key, or None."""
         values = (value,) if reference.width == 1 else value
         table, given = self.root, dict(zip(reference.key.parent_columns, values, strict=True))
@@ -55,28 +55,28 @@ class ReferencedTree:
             table = self.dictionary.tables[name]
         return self.partitions[table.name]
 
-    def is_changed_by(self, old: TableStore | None, new: Table | None) -> bool:
+    def is_changed_by(self, old: StoredTable | None, new: Table | None) -> bool:
         """Whether DDL that replaces a store by a definition adds, alters or removes a partition."""
         parent = new.partition_of.parent if new is not None and new.partition_of is not None else None
         return old in self.tables or parent == self.root.name or parent in self.partitions
 
-    def lost_in(self, newer: "ReferencedTree") -> dict[TableStore, Table]:
+    def lost_in(self, newer: "ReferencedTree") -> dict[StoredTable, Table]:
         """The partitions that a later state of the table lacks."""
         kept = {table.id for table in newer.tables.values()}
         return {store: table for store, table in self.tables.items() if table.id not in kept}
 
 
-class WithLeaves(Mapping[TableStore, "tuple[Reference, ...]"]):
+class WithLeaves(Mapping[StoredTable, "tuple[Reference, ...]"]):
     """`ForeignKeyGraph.incoming`, in which a leaf also has the references to its ancestors."""
 
     def __init__(
-        self, declared: "Mapping[TableStore, tuple[Reference, ...]]", trees: Mapping[TableStore, ReferencedTree]
+        self, declared: "Mapping[StoredTable, tuple[Reference, ...]]", trees: Mapping[StoredTable, ReferencedTree]
     ) -> None:
         self.declared = declared
         self._trees = sorted(trees.items(), key=lambda item: item[1].root.id)  # the same order on every node
-        self._of_leaves: dict[TableStore, tuple[Reference, ...]] = {}
+        self._of_leaves: dict[StoredTable, tuple[Reference, ...]] = {}
 
-    def __getitem__(self, store: TableStore) -> "tuple[Reference, ...]":
+    def __getitem__(self, store: StoredTable) -> "tuple[Reference, ...]":
         if (found := self._of_leaves.get(store)) is None:
             roots = [
                 root for root, tree in self._trees if store in tree.tables and tree.tables[store].partition_key is None
@@ -87,7 +87,7 @@ class WithLeaves(Mapping[TableStore, "tuple[Reference, ...]"]):
             found = self._of_leaves[store] = (*self.declared.get(store, ()), *inherited)
         return found
 
-    def __iter__(self) -> Iterator[TableStore]:
+    def __iter__(self) -> Iterator[StoredTable]:
         partitions = (store for _, tree in self._trees for store in tree.tables)
         return iter(dict.fromkeys((*self.declared, *filter(self.__contains__, partitions))))
 

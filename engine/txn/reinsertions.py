@@ -1,7 +1,7 @@
 """Records the keys that a transaction deletes and inserts again, so that WHERE CURRENT OF ignores the new rows."""
 
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.txn.journal import Journal
 
 

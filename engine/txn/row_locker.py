@@ -3,9 +3,9 @@
 from collections.abc import Callable, Collection, Sequence
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.snapshots import SnapshotRegistry
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.lock_modes import REPLACED
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ class RowLocker(Protocol):
         effects: functions that undo what the running statement has done outside its transaction.
     """
 
-    selected: list[tuple[TableStore, Sequence[Key], int, int]]
+    selected: list[tuple[StoredTable, Sequence[Key], int, int]]
     effects: list[Callable[[], object]]
 
     @property
@@ -71,10 +71,10 @@ class RowLocker(Protocol):
     def unlock_from(self, position: int) -> None:
         """Release the locks that were taken since a position."""
 
-    def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], mode: int) -> bool:
+    def claim(self, transaction: "Transaction", store: StoredTable, keys: Sequence[Key], mode: int) -> bool:
         """Lock all the rows without waiting, or return False and lock none."""
 
-    def await_reservations(self, store: TableStore, keys: Sequence[Key]) -> None:
+    def await_reservations(self, store: StoredTable, keys: Sequence[Key]) -> None:
         """Wait while an exchange or a pending commit is changing one of these node-local rows."""
 
     def run_ddl(self, transaction: "Transaction", work: Callable[[], object]) -> None:
@@ -89,15 +89,15 @@ class RowLocker(Protocol):
     def before_large_object_write(self) -> None:
         """Raise an error unless this node can commit changes of large objects."""
 
-    def counts_updates(self, store: TableStore) -> bool:
+    def counts_updates(self, store: StoredTable) -> bool:
         """Begin the update counts of a table if that is possible. Return whether this node's commits write them."""
 
-    def share(self, transaction: "Transaction", store: TableStore, keys: Collection[Key]) -> None:
+    def share(self, transaction: "Transaction", store: StoredTable, keys: Collection[Key]) -> None:
         """Require that the rows stay unchanged until the commit."""
 
 
 def is_written_by_others(
-    snapshots: SnapshotRegistry, transaction: "Transaction", store: TableStore, keys: Sequence[Key]
+    snapshots: SnapshotRegistry, transaction: "Transaction", store: StoredTable, keys: Sequence[Key]
 ) -> bool:
     """Whether another optimistic transaction on this node, which holds no locks, has changed one of the rows."""
     for other in list(snapshots.holders):

@@ -8,8 +8,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from itertools import islice
 from typing import Any, Final, TypeVar
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.large.backlog import room_for
 from exdbsql.engine.txn.lock_needs import rows_of
@@ -29,7 +29,7 @@ _MOST_ROWS: Final = 512
 
 
 def lock_rows(
-    txn: Transaction, store: TableStore, keys: Collection[Key], mode: int, snapshot: int
+    txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
 ) -> Mapping[Key, Row | None]:
     """Lock rows that were read at `snapshot`. Return the newest versions of the changed ones, with None if deleted.
 
@@ -58,7 +58,7 @@ def lock_rows(
 
 
 def changed_rows(
-    txn: Transaction, store: TableStore, keys: Collection[Key], mode: int, snapshot: int
+    txn: Transaction, store: StoredTable, keys: Collection[Key], mode: int, snapshot: int
 ) -> dict[Key, Row | None]:
     """The newest versions of the rows that others have changed. KEY_SHARE and PROBE regard only unique values."""
     own, changed = txn.by_table[store].writes if store in txn.by_table else (), {}
@@ -74,7 +74,7 @@ def changed_rows(
 
 def lock_found(
     txn: Transaction,
-    store: TableStore,
+    store: StoredTable,
     items: list[T],
     keys: Sequence[Key | None],
     mode: int,
@@ -103,7 +103,7 @@ def rechecked(
 
 def follow_moves(
     txn: Transaction,
-    store: TableStore,
+    store: StoredTable,
     keys: Collection[Key],
     changed: Mapping[Key, Row | None],
     mode: int,

@@ -10,8 +10,8 @@ from operator import itemgetter
 from typing import Any, NamedTuple
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.projection import Projection
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.projection import Projection
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.txn.computed_values import ComputedValues
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.definition_compiler import RowFunctions, compiler
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.catalog import Catalog
+from exdbsql.engine.mvcc.tables.definition_compiler import RowFunctions, compiler
+from exdbsql.engine.mvcc.tables.table import StoredTable
 
 
-def row_rules(store: TableStore, catalog: Catalog) -> RowFunctions:
+def row_rules(store: StoredTable, catalog: Catalog) -> RowFunctions:
     """The functions for rows of a table."""
     definition, kept = store.definition, store.row_functions
     if kept is None or kept[0] is not definition:  # ALTER TABLE may have come while they were compiled

@@ -14,10 +14,10 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.inverted_scan import Branch
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.inverted_scan import Branch
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.read_set import Range, ReadSet, TableReads
 from exdbsql.engine.txn.reads import primary_of
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 MOST_DISK_KEYS: Final = 100_000
 """After so many rows from indexes, all of a table on disk counts as read."""
 
-Changed = Sequence[tuple[TableStore, Mapping[Key, Row | None]]]
+Changed = Sequence[tuple[StoredTable, Mapping[Key, Row | None]]]
 
 
 class RecentChanges:
@@ -83,10 +83,10 @@ class RecentChanges:
         if entries is not None:
             entries.append((version, changes))
 
-    def since(self, snapshot: int) -> Iterable[tuple[TableStore, Mapping[Key, Row | None]]]:
+    def since(self, snapshot: int) -> Iterable[tuple[StoredTable, Mapping[Key, Row | None]]]:
         """What commits after `snapshot` changed, newest first; call it under the commit lock."""
         while True:
-            changed: list[tuple[TableStore, Mapping[Key, Row | None]]] = []
+            changed: list[tuple[StoredTable, Mapping[Key, Row | None]]] = []
             try:
                 for version, changes in reversed(self.entries or ()):
                     if version <= snapshot:
@@ -128,7 +128,7 @@ class SerializableTransaction(Transaction):
             if reads.number > most:
                 reads.read_all()
 
-    def _reads_of(self, store: TableStore) -> TableReads:
+    def _reads_of(self, store: StoredTable) -> TableReads:
         reads = self.reads.get(store)
         if reads is None:
             reads = self.reads[store] = TableReads()
@@ -136,62 +136,62 @@ class SerializableTransaction(Transaction):
 
     # Reads: each says what it depends on before it looks
 
-    def get(self, store: TableStore, key: Key) -> Row | None:
+    def get(self, store: StoredTable, key: Key) -> Row | None:
         """The row with this key, or None."""
         reads = self._reads_of(store)
         if not reads.whole:
             reads.keys.add(key)
         return super().get(store, key)
 
-    def get_many(self, store: TableStore, keys: Collection[Key]) -> list[Row]:
+    def get_many(self, store: StoredTable, keys: Collection[Key]) -> list[Row]:
         """The rows with these keys."""
         reads = self._reads_of(store)
         if not reads.whole:
             reads.keys.update(keys)
         return super().get_many(store, keys)
 
-    def get_each(self, store: TableStore, keys: Collection[Key]) -> list[Row | None]:
+    def get_each(self, store: StoredTable, keys: Collection[Key]) -> list[Row | None]:
         """The row of each key, or None."""
         reads = self._reads_of(store)
         if not reads.whole:
             reads.keys.update(keys)
         return super().get_each(store, keys)
 
-    def record_scan(self, store: TableStore) -> None:
+    def record_scan(self, store: StoredTable) -> None:
         """Record that a result depends on all rows of a table."""
         self._reads_of(store).read_all()
 
-    def rows(self, store: TableStore) -> Collection[Row]:
+    def rows(self, store: StoredTable) -> Collection[Row]:
         """All rows, in no particular order."""
         self._reads_of(store).read_all()
         return super().rows(store)
 
-    def scan(self, store: TableStore) -> Sequence[Row]:
+    def scan(self, store: StoredTable) -> Sequence[Row]:
         """All rows, in a list that may be shared."""
         self._reads_of(store).read_all()
         return super().scan(store)
 
-    def columns(self, store: TableStore, *positions: int) -> list[list[Any]]:
+    def columns(self, store: StoredTable, *positions: int) -> list[list[Any]]:
         """Some columns of all rows."""
         self._reads_of(store).read_all()
         return super().columns(store, *positions)
 
-    def fixed_columns(self, store: TableStore, *lists: tuple[int, list[Any], int]) -> list[list[int]] | None:
+    def fixed_columns(self, store: StoredTable, *lists: tuple[int, list[Any], int]) -> list[list[int]] | None:
         """Columns that `columns` gave, as integers."""
         self._reads_of(store).read_all()
         return super().fixed_columns(store, *lists)
 
-    def items(self, store: TableStore) -> Collection[tuple[Key, Row]]:
+    def items(self, store: StoredTable) -> Collection[tuple[Key, Row]]:
         """All (key, row), in no particular order."""
         self._reads_of(store).read_all()
         return super().items(store)
 
-    def keys(self, store: TableStore) -> list[Key]:
+    def keys(self, store: StoredTable) -> list[Key]:
         """All keys, in no particular order."""
         self._reads_of(store).read_all()
         return super().keys(store)
 
-    def count(self, store: TableStore) -> int:
+    def count(self, store: StoredTable) -> int:
         """How many rows there are."""
         self._reads_of(store).read_all()
         return super().count(store)
@@ -221,14 +221,16 @@ class SerializableTransaction(Transaction):
         reads.keys.update([key for key, _ in items])
         return items
 
-    def search(self, store: TableStore, branches: Sequence[Branch], most: int, with_keys: bool) -> Iterable[Any] | None:
+    def search(
+        self, store: StoredTable, branches: Sequence[Branch], most: int, with_keys: bool
+    ) -> Iterable[Any] | None:
         """Like `Reads.search`. The whole table counts as read, because other nodes have other terms."""
         self._reads_of(store).read_all()
         return super().search(store, branches, most, with_keys)
 
     def range(
         self,
-        index: Index | TableStore,
+        index: Index | StoredTable,
         low: Any = None,
         high: Any = None,
         low_inclusive: bool = True,
@@ -248,7 +250,7 @@ class SerializableTransaction(Transaction):
 
     def range_items(
         self,
-        index: Index | TableStore,
+        index: Index | StoredTable,
         low: Any = None,
         high: Any = None,
         low_inclusive: bool = True,
@@ -270,7 +272,7 @@ class SerializableTransaction(Transaction):
         return self._noted(reads, items, index.store)
 
     @staticmethod
-    def _noted(reads: TableReads, items: Iterable[tuple[Key, Row]], store: TableStore) -> Iterable[tuple[Key, Row]]:
+    def _noted(reads: TableReads, items: Iterable[tuple[Key, Row]], store: StoredTable) -> Iterable[tuple[Key, Row]]:
         rest, add = iter(items), reads.keys.add
         if not reads.whole:
             most = MOST_DISK_KEYS if store.is_on_disk else None

@@ -14,10 +14,10 @@ is sent as a whole-table read, which can add conflicts but never hides one.
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, Protocol
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.keys import canonical
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.keys import canonical
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.read_set import Range, ReadSet, TableReads, lies_in
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
@@ -60,7 +60,7 @@ def serialize_reads(reads: ReadSet) -> tuple[SerializedReads, ...]:
     return tuple(_guard(store, read) for store, read in reads.items() if store.kind is TableKind.REPLICATED)
 
 
-def _guard(store: TableStore, read: TableReads) -> SerializedReads:
+def _guard(store: StoredTable, read: TableReads) -> SerializedReads:
     columns = {index: _columns(index) for index in (*read.values, *read.ranges)}
     if read.whole or read.number > MAX_GUARDED or None in columns.values():
         return SerializedReads(store.definition.id, store.shape, True)
@@ -108,10 +108,10 @@ def _range(packed: Any) -> Range:
 class ChangedKeys(Protocol):
     """The read interface of the certification history."""
 
-    def has_replaced(self, store: TableStore, position: int) -> bool:
+    def has_replaced(self, store: StoredTable, position: int) -> bool:
         """Whether an entry above `position` may have removed the table's rows without naming their keys."""
 
-    def unlisted_conflict(self, store: TableStore, keys: Iterable[Key] | None, position: int) -> ConflictError | None:
+    def unlisted_conflict(self, store: StoredTable, keys: Iterable[Key] | None, position: int) -> ConflictError | None:
         """The conflict if one of `keys`, or for None any key, may have changed without being listed."""
 
     def changed_since(self, table_id: int, position: int) -> Iterable[tuple[int, Iterable[Key]]]:
@@ -119,7 +119,7 @@ class ChangedKeys(Protocol):
 
 
 def certify_reads(
-    table_reads: SerializedReads, tables: Mapping[int, TableStore], memory: ChangedKeys, snapshot_position: int
+    table_reads: SerializedReads, tables: Mapping[int, StoredTable], memory: ChangedKeys, snapshot_position: int
 ) -> ConflictError | None:
     """Return a conflict if the data read has changed by the current log position, or None."""
     store = tables.get(table_reads.table_id)
@@ -146,7 +146,7 @@ def certify_reads(
     return memory.unlisted_conflict(store, None, snapshot_position)
 
 
-def _index(store: TableStore, columns: Columns) -> Index:
+def _index(store: StoredTable, columns: Columns) -> Index:
     """An index of these columns that holds nothing: it knows how to read and to compare its values."""
     names = store.definition.columns
     parts = [IndexColumn(names[position].name, descending) for position, descending in columns]

@@ -15,20 +15,20 @@ from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError, is_damage
 from exdbsql.engine.log.redo import Merge, Redo
-from exdbsql.engine.mvcc.catalog import Definitions, table_of
-from exdbsql.engine.mvcc.disk.old_snapshots import OldSnapshots
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.staged_batch import apply_spilled
-from exdbsql.engine.mvcc.disk.subjects import subject_of
-from exdbsql.engine.mvcc.disposal import Footprint
-from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth
-from exdbsql.engine.mvcc.overlay import Overlay
+from exdbsql.engine.mvcc.base.disposal import Footprint
+from exdbsql.engine.mvcc.base.row_sizes import refuse_for_lack_of_memory, refuse_growth
+from exdbsql.engine.mvcc.base.snapshots import SnapshotRegistry
+from exdbsql.engine.mvcc.old_snapshots import OldSnapshots
 from exdbsql.engine.mvcc.places import new_table
-from exdbsql.engine.mvcc.row_counts import RowCountsByDatabase
-from exdbsql.engine.mvcc.row_ids import RowIds
-from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
-from exdbsql.engine.mvcc.table import TableStore, footprint_of
-from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.staged_batch import apply_spilled
+from exdbsql.engine.mvcc.subjects import subject_of
+from exdbsql.engine.mvcc.tables.catalog import Definitions, table_of
+from exdbsql.engine.mvcc.tables.commit_dots import StoreDots, new_dots
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.row_counts import RowCountsByDatabase
+from exdbsql.engine.mvcc.tables.row_ids import RowIds
+from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn import commits
@@ -130,7 +130,7 @@ class EngineState:
         settings: StorageSettings | None,
     ) -> None:
         self.dictionary = Dictionary(next_table_id=dictionary.next_table_id)
-        self.tables: PersistentMap[str, TableStore] = PersistentMap()
+        self.tables: PersistentMap[str, StoredTable] = PersistentMap()
         self.row_counts = RowCountsByDatabase()
         self.in_force: Definitions | None = Definitions(self.dictionary, self.tables)
         self.tables_by_id = {
@@ -146,8 +146,8 @@ class EngineState:
         self.head: tuple[int, int] = (0, 0)
         self.snapshots = SnapshotRegistry()
         self._idle_snapshots = IdleSnapshots()
-        self.unpruned: dict[TableStore, None] = {}
-        self.converting: dict[TableStore, None] = {}
+        self.unpruned: dict[StoredTable, None] = {}
+        self.converting: dict[StoredTable, None] = {}
         self.recent = RecentChanges()
         self.pending_reads: dict[PreparedCommit, ReadSet] = {}
         self.commit_lock = new_lock()
@@ -166,7 +166,7 @@ class EngineState:
         self.row_ids = RowIds()
         self.certification = CertificationHistory()
         self.in_cluster = self.sends_keys = False
-        self.installing: frozenset[TableStore] = frozenset()
+        self.installing: frozenset[StoredTable] = frozenset()
         self.advance_installation: Callable[[], object] = lambda: None
         self.late_dots = LateDots()
         self.state_replaced_at = 0
@@ -218,11 +218,11 @@ class EngineState:
         transaction.open_snapshot()
         return transaction
 
-    def table(self, name: str) -> TableStore:
+    def table(self, name: str) -> StoredTable:
         """The table of that name; ProgrammingError 42P01 if there is none."""
         return table_of(self.tables, name)
 
-    def stores(self) -> list[TableStore]:
+    def stores(self) -> list[StoredTable]:
         """The tables that make up the stored state: `tables`, and the system tables that have been used."""
         system = map(self.tables_by_id.__getitem__, SYSTEM_TABLES)
         return [*self.tables.values(), *(one for one in system if one.count() or one.touched or one.is_on_disk)]
@@ -264,7 +264,7 @@ class EngineState:
         committer: Transaction | None = None,
         time_us: int | None = None,
     ) -> None:
-        """Install changes as a new version, under the commit lock; order of steps: :mod:`exdbsql.engine.mvcc.table`.
+        """Install changes as a new version, under the commit lock; order of steps: :mod:`.mvcc.memory.rows`.
 
         Args:
             changes: by table.
@@ -355,7 +355,7 @@ class EngineState:
         """Raise OperationalError 53200 if these writes, at most `bound` bytes, would pass the limit."""
         self.check_growth([(overlay.store, overlay.writes) for overlay in overlays], bound)
 
-    def check_rewrite(self, before: Iterable[TableStore], after: Iterable[TableStore], changes: Changes) -> None:
+    def check_rewrite(self, before: Iterable[StoredTable], after: Iterable[StoredTable], changes: Changes) -> None:
         """Raise OperationalError 53200 if replacing the tables `before` by `after`, with `changes`, would pass the
         limit.
         """
@@ -440,7 +440,7 @@ class EngineState:
     def prune_tables(self) -> None:
         """Drop the row versions before the oldest floor. The caller holds the commit lock."""
         floor = self.snapshots.oldest_floor() if self.snapshots.holders else None
-        kept: dict[TableStore, None] = {}
+        kept: dict[StoredTable, None] = {}
         for store in self.unpruned:
             if store.former is not None:
                 store.forget_formers(floor)
@@ -448,7 +448,7 @@ class EngineState:
                 kept[store] = None
         self.unpruned = kept
 
-    def convert_some(self, store: TableStore, least: int = 0) -> None:
+    def convert_some(self, store: StoredTable, least: int = 0) -> None:
         """Rewrite some rows of a table in `converting`, and move it to the end. The caller holds the commit lock."""
         earlier = store.disposals()[0]
         self.memory_used += store.storage.convert_some(least)

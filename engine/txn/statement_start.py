@@ -8,11 +8,11 @@ from collections.abc import Callable, Collection, Iterable
 from itertools import islice
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.keys import same
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.keys import same
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.detached_reads import reader_of
 from exdbsql.engine.txn.journal import Rows
 from exdbsql.engine.txn.transaction import Transaction
@@ -99,7 +99,7 @@ class _SharingReader:
         self._shared = start.view(txn)
         self._shared.by_table = txn.by_table
 
-    def get(self, store: TableStore, key: Key) -> Row | None:
+    def get(self, store: StoredTable, key: Key) -> Row | None:
         """As `Reads.get`. The journal has the earlier row, so a small statement need not copy a large buffer."""
         if not self._start.has_written(self._tables):
             return self._shared.get(store, key)
@@ -142,7 +142,7 @@ class _SharingReader:
         return read
 
 
-def _is_long(rows: Iterable[Row], store: TableStore) -> bool:
+def _is_long(rows: Iterable[Row], store: StoredTable) -> bool:
     return next(islice(rows, store.batch_rows(), None), None) is not None
 
 

@@ -7,24 +7,24 @@ A failed proof is not a violation. It selects the complete checks in :mod:`.cons
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.generated_code import define_cached, indented
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.generated_code import define_cached, indented
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.exclusions import newest_clash
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
 from exdbsql.schema.errors import Error
 
 Writes = Mapping[Key, Row | None]
 
-Proof = Callable[[Writes, Mapping[TableStore, Writes]], bool]
+Proof = Callable[[Writes, Mapping[StoredTable, Writes]], bool]
 """``holds(writes, written)`` checks the writes to one table against the newest rows. `written` has those to all tables.
 The proof is valid only if it succeeds for each of them."""
 
 
-class SchemaCode(dict[TableStore, Proof]):
+class SchemaCode(dict[StoredTable, Proof]):
     """The checks of the committed tables, generated on first use. DDL replaces the mapping by `after`.
 
     Attributes:
@@ -34,14 +34,16 @@ class SchemaCode(dict[TableStore, Proof]):
     __slots__ = ("_deferrable", "_links", "_stores", "has_deferrable")
 
     def __init__(
-        self, stores: Mapping[int, TableStore], links: ForeignKeyGraph, deferrable: frozenset[int] = frozenset()
+        self, stores: Mapping[int, StoredTable], links: ForeignKeyGraph, deferrable: frozenset[int] = frozenset()
     ) -> None:
         self._stores = stores
         self._links = links
         self._deferrable = deferrable
         self.has_deferrable = bool(deferrable)
 
-    def after(self, stores: Mapping[int, TableStore], links: ForeignKeyGraph, touched: Collection[int]) -> "SchemaCode":
+    def after(
+        self, stores: Mapping[int, StoredTable], links: ForeignKeyGraph, touched: Collection[int]
+    ) -> "SchemaCode":
         """The checks after DDL on the tables with the ids `touched`. Tables without a foreign key to those keep theirs."""
         deferring = {one for one in touched if one in stores and _has_deferrable(stores[one])}
         ended = {one for one in touched if one in self._deferrable and one not in deferring}
@@ -59,13 +61,13 @@ class SchemaCode(dict[TableStore, Proof]):
                     code.pop(reference.parent, None)
         return code
 
-    def __missing__(self, store: TableStore) -> Proof:
+    def __missing__(self, store: StoredTable) -> Proof:
         if self._stores.get(store.definition.id) is not store:
             return lambda writes, written: False
         code = self[store] = _Generator(store, self._links).code()
         return code
 
-    def proves(self, changes: Sequence[tuple[TableStore, Writes]]) -> bool:
+    def proves(self, changes: Sequence[tuple[StoredTable, Writes]]) -> bool:
         """Whether a commit certainly preserves all unique and foreign keys. The caller holds the commit lock."""
         written = dict(changes)
         try:
@@ -77,7 +79,7 @@ class SchemaCode(dict[TableStore, Proof]):
         return True
 
 
-def _has_deferrable(store: TableStore) -> bool:
+def _has_deferrable(store: StoredTable) -> bool:
     return bool(store.deferrable_keys) or any(key.deferrable for key in store.definition.foreign_keys)
 
 
@@ -88,7 +90,7 @@ def _changed(positions: Sequence[int]) -> str:
 class _Generator:
     """Writes the source for one table. Names and values reach it only as globals."""
 
-    def __init__(self, store: TableStore, links: ForeignKeyGraph) -> None:
+    def __init__(self, store: StoredTable, links: ForeignKeyGraph) -> None:
         self.store = store
         self.indexes = store.checked_indexes
         self.outgoing = links.outgoing.get(store, ())

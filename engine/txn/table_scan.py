@@ -5,10 +5,10 @@ from itertools import chain
 from operator import itemgetter
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.batches import CACHED_ROWS, batches_of
-from exdbsql.engine.mvcc.storage import View
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.batches import CACHED_ROWS, batches_of
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.storage import View
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.types.value_size import rows_fit
 
@@ -18,12 +18,12 @@ COPIED_ROWS: Final = 16_384
 _KEPT_ROW_BYTES: Final = 256
 
 
-def reads_disk(view: View, store: TableStore) -> bool:
+def reads_disk(view: View, store: StoredTable) -> bool:
     """Whether the rows of a table, or the reader's writes to it, are on disk."""
     return store.is_on_disk or (store in view.by_table and view.by_table[store].is_spilled)
 
 
-def is_large(store: TableStore) -> bool:
+def is_large(store: StoredTable) -> bool:
     """Whether a table is worth reading in batches."""
     return store.count() >= COPIED_ROWS
 
@@ -35,7 +35,7 @@ class TableScan:
     The two passes may differ in their order.
     """
 
-    def __init__(self, view: View, store: TableStore) -> None:
+    def __init__(self, view: View, store: StoredTable) -> None:
         self._store, self._snapshot = store, view.snapshot
         self._writes = view.by_table[store].writes.copy() if store in view.by_table else {}
         self._was_read = False
@@ -74,7 +74,7 @@ class StreamingScan:
     Columns outside `columns` may be None. With `keyed`, each row ends with its key.
     """
 
-    def __init__(self, view: View, store: TableStore, columns: frozenset[int] | None, keyed: bool) -> None:
+    def __init__(self, view: View, store: StoredTable, columns: frozenset[int] | None, keyed: bool) -> None:
         self._store, self._snapshot, self._columns, self._keyed = store, view.snapshot, columns, keyed
         self._writes = view.by_table[store].writes.copy() if store in view.by_table else {}
         self._passes = 0

@@ -15,12 +15,11 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.builds.pacing import Pacing
-from exdbsql.engine.mvcc.definition_compiler import RowFunctions
-from exdbsql.engine.mvcc.disk.spilled_writes import changed_among
-from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_rows
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.definition_compiler import RowFunctions
+from exdbsql.engine.mvcc.tables.overlay import Overlay, changed_among
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.catalogs import (
     CatalogWithForeignKeys,
@@ -60,9 +59,9 @@ Savepoint: TypeAlias = tuple[
     int,
     PrivateCatalog | None,
     PrivateCatalog | None,
-    frozenset[TableStore],
+    frozenset[StoredTable],
     DeferredEvents | None,
-    tuple[TableStore, ...],
+    tuple[StoredTable, ...],
 ]
 """A position in the journal, with the immutable state there. It is a plain tuple because many statements take one.
 
@@ -98,7 +97,7 @@ class Released:
 
     def __init__(self) -> None:
         self.version = -1
-        self.stale: dict[TableStore, dict[Key, None]] = {}
+        self.stale: dict[StoredTable, dict[Key, None]] = {}
 
 
 class Transaction(Reads):
@@ -161,9 +160,9 @@ class Transaction(Reads):
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
     kept_snapshots: tuple[int, ...] = ()
     began_during_ddl = shares_snapshot = is_aborted = False
-    emptied: frozenset[TableStore] = frozenset()
+    emptied: frozenset[StoredTable] = frozenset()
     read_at: Mapping[int, int] = MappingProxyType({})
-    origins: Mapping[TableStore, Origins] = MappingProxyType({})
+    origins: Mapping[StoredTable, Origins] = MappingProxyType({})
     departures: Mapping[int, list[Key]] = MappingProxyType({})
     has_unlisted_reads = True
     first_snapshot = review_offset = 0
@@ -195,8 +194,8 @@ class Transaction(Reads):
         self.log: list[Any] | None = None
         self.catalog: PrivateCatalog | None = None
         self.temporary: PrivateCatalog | None = None
-        self.by_table: dict[TableStore, Overlay] = {}
-        self.newer_rows: dict[tuple[TableStore, Key], Row | None] | None = None
+        self.by_table: dict[StoredTable, Overlay] = {}
+        self.newer_rows: dict[tuple[StoredTable, Key], Row | None] | None = None
         self.deferred_events: DeferredEvents | None = None
         self.journal: Journal | None = None
         self.released: Released | None = None
@@ -207,7 +206,7 @@ class Transaction(Reads):
 
     # Writes
 
-    def write(self, store: TableStore, rows: dict[Key, Row | None]) -> None:
+    def write(self, store: StoredTable, rows: dict[Key, Row | None]) -> None:
         """Buffer rows, with None for a deletion. The transaction takes ownership of the dictionary.
 
         Raises:
@@ -244,7 +243,7 @@ class Transaction(Reads):
     def limit_reads(self, most: int) -> None:
         """Let the read set, if there is one, have a scan in the place of more than `most` reads of a table."""
 
-    def _check_writable(self, store: TableStore) -> None:
+    def _check_writable(self, store: StoredTable) -> None:
         if not self.is_open:
             raise self._ended()
         if not store.definition.is_temporary:
@@ -252,7 +251,7 @@ class Transaction(Reads):
                 f"cannot change table {store.name} in a read-only transaction", sqlstate=READ_ONLY_SQL_TRANSACTION
             )
 
-    def replace_origins(self, store: TableStore, new: Origins) -> list[Key | None]:
+    def replace_origins(self, store: StoredTable, new: Origins) -> list[Key | None]:
         """Set the origins of some keys, and return their previous ones."""
         if store not in self.origins:
             self.origins = {**self.origins, store: {}}
@@ -267,7 +266,7 @@ class Transaction(Reads):
         origins.update(new)
         return [*previous.values()]
 
-    def note_departure(self, store: TableStore, origin: Key) -> None:
+    def note_departure(self, store: StoredTable, origin: Key) -> None:
         """Add a committed key to `departures`."""
         if (keys := self.departures.get(store.definition.id)) is None:
             self.departures = {**self.departures, store.definition.id: (keys := [])}
@@ -275,13 +274,13 @@ class Transaction(Reads):
         if self.journal is not None:
             self.journal.append((keys.pop,))
 
-    def note_newer(self, store: TableStore, key: Key, row: Row | None) -> None:
+    def note_newer(self, store: StoredTable, key: Key, row: Row | None) -> None:
         """Record that the statement goes on with the newest version of a locked row."""
         if self.newer_rows is None:
             self.newer_rows = {}
         self.newer_rows[store, key] = row
 
-    def summarize_newer(self, store: TableStore) -> None:
+    def summarize_newer(self, store: StoredTable) -> None:
         """Replace a table's `newer_rows` by the key None, with the version up to which its writes are checked."""
         with self._database.commit_lock:
             if store in self.by_table:
@@ -304,7 +303,7 @@ class Transaction(Reads):
                 if store is not None and not self.can_read(store):
                     raise constraints.altered_table_conflict(name)
 
-    def can_read(self, store: TableStore) -> bool:
+    def can_read(self, store: StoredTable) -> bool:
         """Whether a table has the rows of the snapshot."""
         return store.rebuilt_at <= self.snapshot or store.storage.serves(self.snapshot, self._database.commit_lock)
 
@@ -349,7 +348,7 @@ class Transaction(Reads):
         self.has_unlisted_reads |= catalog is None
         self.temporary = temporary
 
-    def _discard_writes_outside(self, catalog: PrivateCatalog | None, earlier: frozenset[TableStore]) -> None:
+    def _discard_writes_outside(self, catalog: PrivateCatalog | None, earlier: frozenset[StoredTable]) -> None:
         """After DDL is undone, drop the writes to uncommitted tables that `catalog` lacks.
 
         Those to the `earlier` tables stay, because an outer savepoint can restore a table that `catalog` has replaced.
@@ -415,7 +414,7 @@ class Transaction(Reads):
         """The foreign keys that it sees."""
         return self._database.links if self.is_plain else self.definitions.links
 
-    def row_rules(self, store: TableStore) -> "RowFunctions":
+    def row_rules(self, store: StoredTable) -> "RowFunctions":
         """Return the compiled row constraints and defaults of a table."""
         return row_rules(store, self.definitions)
 
@@ -457,14 +456,14 @@ class Transaction(Reads):
         """Return the pauses for long work of its DDL."""
         return Pacing(self._database)
 
-    def is_shared(self, store: TableStore) -> bool:
+    def is_shared(self, store: StoredTable) -> bool:
         """Whether other transactions know a table, or the one that it was copied from."""
         if self.is_plain:
             return True
         table = store.definition
         return not table.is_temporary and (self.catalog is None or table.id < self.catalog.base.next_table_id)
 
-    def committed_tables(self, stores: Iterable[TableStore]) -> set[TableStore]:
+    def committed_tables(self, stores: Iterable[StoredTable]) -> set[StoredTable]:
         """The tables that other transactions know in the place of these."""
         catalog = self.catalog
         return {store if catalog is None else catalog.origin_of(store) for store in stores if self.is_shared(store)}
@@ -474,7 +473,7 @@ class Transaction(Reads):
         tables = self.dictionary.tables
         self.read_at = {**{tables[name].id: self.snapshot for name in names if name in tables}, **self.read_at}
 
-    def replaced_tables(self) -> dict[TableStore, int]:
+    def replaced_tables(self) -> dict[StoredTable, int]:
         """The committed tables that must not change after a version, or the commit would lose a write.
 
         The transaction has emptied them, or it may have copied their rows and has altered, renamed or dropped them.
@@ -516,7 +515,7 @@ class Transaction(Reads):
         """The kinds of the tables written to."""
         return {overlay.store.kind for overlay in self.by_table.values() if overlay.writes}
 
-    def table(self, name: str) -> TableStore:
+    def table(self, name: str) -> StoredTable:
         """The table of that name; ProgrammingError 42P01 if there is none."""
         return self.definitions.table(name)
 
@@ -569,7 +568,7 @@ class Transaction(Reads):
             with self._database.commit_lock:
                 pass
 
-    def check_stale_keys(self, store: TableStore) -> None:
+    def check_stale_keys(self, store: StoredTable) -> None:
         """Raise ConflictError if the pruned versions of a table included a change of a written row."""
         for key in () if self.released is None else self.released.stale.get(store, ()):
             if key in self.by_table[store].writes and not self._has_read_newest(store, key):
@@ -593,7 +592,7 @@ class Transaction(Reads):
             ):
                 constraints.check_still_unique(overlay, self.deferral.deferred_of(store))
 
-    def _has_read_newest(self, store: TableStore, key: Key) -> bool:
+    def _has_read_newest(self, store: StoredTable, key: Key) -> bool:
         return self.newer_rows is not None and self.newer_rows.get((store, key), ()) == store.newest(key)
 
     def move_snapshot(self) -> None:
@@ -613,7 +612,7 @@ class Transaction(Reads):
             self.began_during_ddl, self.is_plain = True, False
 
     def open_snapshot(self) -> None:
-        """Register the snapshot, then read the version. :mod:`exdbsql.engine.mvcc.snapshots` explains the order.
+        """Register the snapshot, then read the version. :mod:`exdbsql.engine.mvcc.base.snapshots` explains the order.
 
         This is separate from `__init__` because an interrupt right after a constructor would leak the registration.
         After a plain method call, the interpreter delivers no interrupt until the caller has stored the result.

@@ -10,7 +10,7 @@ A commit may leave no orphan in a DISTRIBUTED table, because an exchange could n
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, Reference, Value, Waivers
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.table import TableKind
@@ -22,7 +22,7 @@ Waiver = tuple[Reference, list[Value]]
 """A foreign key and its unchecked values."""
 
 
-def is_enforced(transaction: "Transaction", store: TableStore) -> bool:
+def is_enforced(transaction: "Transaction", store: StoredTable) -> bool:
     """Whether a write to the table runs the checks and actions of foreign keys."""
     return store.definition.enforces_references and not transaction.given_values.is_replica
 

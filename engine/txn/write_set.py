@@ -10,12 +10,12 @@ from functools import partial
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.mvcc.advisory_work import advisory
-from exdbsql.engine.mvcc.empty_stack import with_room
-from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
-from exdbsql.engine.mvcc.sharing import BATCH_ROWS
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.advisory_work import advisory
+from exdbsql.engine.mvcc.base.empty_stack import with_room
+from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_rows
+from exdbsql.engine.mvcc.base.sharing import BATCH_ROWS
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, Waivers
 from exdbsql.engine.txn.history_summary import KeyRange
 from exdbsql.engine.txn.index_keys import IndexKeys, Writes, value_from_wire
@@ -98,7 +98,7 @@ class WriteSet:
         return pack([self.snapshot_position, tables])
 
     @staticmethod
-    def from_bytes(data: bytes | bytearray | memoryview, stores: Mapping[int, TableStore] = {}) -> "WriteSet":
+    def from_bytes(data: bytes | bytearray | memoryview, stores: Mapping[int, StoredTable] = {}) -> "WriteSet":
         """Decode a write set, whose rows share the values of `stores`. Invalid data raises ProtocolError.
 
         That error voids a log entry, so it must not depend on the depth of this node's stack.
@@ -109,7 +109,7 @@ class WriteSet:
             return with_room(partial(WriteSet._decode, data, stores))
 
     @staticmethod
-    def _decode(data: bytes | bytearray | memoryview, stores: Mapping[int, TableStore]) -> "WriteSet":
+    def _decode(data: bytes | bytearray | memoryview, stores: Mapping[int, StoredTable]) -> "WriteSet":
         try:
             unpacked, tables = unpack_changes(data, 1), []
             if not (isinstance(unpacked, tuple) and isinstance(unpacked[1], tuple)):
@@ -143,7 +143,7 @@ def key_from_wire(key: Any) -> Key:
 
 
 @advisory("share repeated values", list)
-def _shared(store: TableStore, rows: list[Any], has_deletions: bool) -> list[Any]:
+def _shared(store: StoredTable, rows: list[Any], has_deletions: bool) -> list[Any]:
     """The pools differ between nodes, so their failure must not make a write set invalid."""
     if not has_deletions:
         return store.sharing.many(rows)
@@ -151,7 +151,7 @@ def _shared(store: TableStore, rows: list[Any], has_deletions: bool) -> list[Any
     return [row if row is None else next(shared) for row in rows]
 
 
-def rows_by_key(keys: Any, rows: Any, store: TableStore | None = None) -> dict[Key, Row | None]:
+def rows_by_key(keys: Any, rows: Any, store: StoredTable | None = None) -> dict[Key, Row | None]:
     """Return decoded rows, or None for deletions, by their keys. Invalid data raises ProtocolError or ValueError.
 
     With their `store`, the rows share its repeated values, and a key consists of the objects of its row.
@@ -177,7 +177,7 @@ def rows_by_key(keys: Any, rows: Any, store: TableStore | None = None) -> dict[K
 
 
 def write_set_of(
-    changes: Iterable[tuple[TableStore, Mapping[Key, Row | None]]],
+    changes: Iterable[tuple[StoredTable, Mapping[Key, Row | None]]],
     snapshot_position: int,
     read_set: tuple[SerializedReads, ...] = (),
     waivers: Waivers = NO_WAIVERS,

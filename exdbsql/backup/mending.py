@@ -13,14 +13,14 @@ from exdbsql.engine.durability.logged_parts import LoggedParts
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.log.unapplied import describe
-from exdbsql.engine.mvcc.batches import CACHED_ROWS
-from exdbsql.engine.mvcc.definition_compiler import compiler
-from exdbsql.engine.mvcc.derived_rows import sized_batches
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.expression_errors import with_known_errors
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.batches import CACHED_ROWS
+from exdbsql.engine.mvcc.base.derived_rows import sized_batches
+from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.definition_compiler import compiler
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
@@ -53,7 +53,7 @@ class _CheckedReplay(Replay):
     def discard_unpublished(self) -> None:
         self._gathering = Gathering(self._database)
 
-    def _store(self, table_id: int) -> TableStore:
+    def _store(self, table_id: int) -> StoredTable:
         if table_id in self._outdated:
             raise KeyError(table_id)
         return super()._store(table_id)
@@ -214,7 +214,7 @@ class MendedEngine(Engine):
         return False
 
 
-def _check_columns(store: TableStore, rows: Iterable[Row]) -> None:
+def _check_columns(store: StoredTable, rows: Iterable[Row]) -> None:
     columns = expanded(store.definition).columns
     for row in rows:
         if len(row) != len(columns) or not all(map(_fits, columns, row)):
@@ -232,7 +232,7 @@ def _fits(column: Column, value: object) -> bool:
         return False
 
 
-def _conflicting(store: TableStore, writes: Writes) -> Iterator[Key]:
+def _conflicting(store: StoredTable, writes: Writes) -> Iterator[Key]:
     for index in store.checked_indexes:
         for value in map(index.value_of, filter(None, writes.values())):
             if index.holds(value) and not index.is_null(value):

@@ -18,9 +18,9 @@ from exdbsql.engine.disk.rocks import BEYOND_KEYS, Rocks
 from exdbsql.engine.disk.saved_files import TABLE_FILE, Files, Inventory, restore_files
 from exdbsql.engine.log.damaged_records import stretches
 from exdbsql.engine.log.lock_file import read_synced_position
-from exdbsql.engine.mvcc.disk.dot_space import DOT_KEYS, keyed_dots
-from exdbsql.engine.mvcc.disk.layouts import Layouts
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.dots.dot_space import DOT_KEYS, keyed_dots
+from exdbsql.engine.mvcc.encoding.layouts import Layouts
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
@@ -136,7 +136,7 @@ class ReadableFiles:
             names = sorted(engine.tables_by_id[one].name for one in suspects if one is not None)
             self._losses += [f'table "{name}" may have had rows in the unreadable part' for name in names]
 
-    def _saved_rows(self, store: TableStore, state: Sequence[Any], scratch: Path) -> Iterator[bytes]:
+    def _saved_rows(self, store: StoredTable, state: Sequence[Any], scratch: Path) -> Iterator[bytes]:
         number, _, layouts, missing = state[:4]
         decode = Layouts.from_wire(store, layouts).decode_many
         ranges: list[list[str]] = []
@@ -156,7 +156,7 @@ class ReadableFiles:
             where = "".join(f", between {low} and {high}" for low, high in ranges)
             self._losses.append(f'table "{store.name}": {missing:,} rows are lost in damaged table files{where}')
 
-    def _saved_dots(self, store: TableStore, number: int, scratch: Path) -> Iterator[bytes]:
+    def _saved_dots(self, store: StoredTable, number: int, scratch: Path) -> Iterator[bytes]:
         prefix = prefix_of(number)
         for found in self._read(prefix + DOT_KEYS[0], prefix + DOT_KEYS[1], scratch):
             if isinstance(found, Gap):

@@ -23,7 +23,7 @@ from exdbsql.backup.information import BackupInfo, ScheduleStatus, canceled
 from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import OWN, image
-from exdbsql.engine.mvcc.atomic import copy_of
+from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.replication.backup_marks import MARK, missed_mark
 from exdbsql.schema.errors import BusyError, ClusterError, Error, InternalError, ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from exdbsql.commands.syntax.control import Modes
     from exdbsql.common.result import Answer, Parameters
     from exdbsql.engine.database import Database as Engine
-    from exdbsql.engine.mvcc.catalog import Catalog
-    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.mvcc.tables.catalog import Catalog
+    from exdbsql.engine.mvcc.tables.table import StoredTable
     from exdbsql.engine.txn.catalogs import PrivateCatalog
     from exdbsql.engine.txn.session_sequences import SessionValues
     from exdbsql.engine.txn.transaction import Transaction
@@ -129,7 +129,7 @@ class CommandCoordination(Protocol):
     def lock_deferred(self, transaction: Transaction) -> None:
         """Take the row locks of the deferred checks."""
 
-    def lock_table(self, store: TableStore, mode: int, waits: bool) -> bool:
+    def lock_table(self, store: StoredTable, mode: int, waits: bool) -> bool:
         """Lock a table, or return False."""
 
     def await_table(self, table_id: int, mode: int, waits: bool) -> bool:
@@ -187,7 +187,7 @@ class CommandSession(Protocol):
         """The catalog that the session plans against."""
 
     @property
-    def tables(self) -> Mapping[str, TableStore]:
+    def tables(self) -> Mapping[str, StoredTable]:
         """The tables that the session sees."""
 
     def run(self, sql: str, parameters: Parameters = None) -> Answer:

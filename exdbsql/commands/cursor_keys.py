@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from weakref import ref
 
 from exdbsql.common.result import Shape
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.query.semantics.scope import alias_of
 from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.reinsertions import Reinsertions

@@ -3,7 +3,7 @@
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged
 from exdbsql.commands.syntax.control import LockTables, Modes
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import OperationalError
@@ -40,7 +40,9 @@ def lock_tables(session: CommandSession, statement: LockTables) -> None:
                 transaction.refresh()  # the old snapshot could not read the table, and has read no other
 
 
-def _tables_of(session: CommandSession, name: str, text: str, privileges: list[str], *, only: bool) -> list[TableStore]:
+def _tables_of(
+    session: CommandSession, name: str, text: str, privileges: list[str], *, only: bool
+) -> list[StoredTable]:
     """A table with its partitions, or the tables of a view. The planner reports an unknown name.
 
     The role needs one of the privileges on the relation, and the owner of a view needs one on what the view reads.

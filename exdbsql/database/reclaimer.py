@@ -1,7 +1,7 @@
 """Frees the rows and indexes that DDL, a rollback or the end of a session has discarded.
 
 Statement caches release their plans only at their next use, and tables and plans are parts of reference cycles. Rows do
-not count towards a run of the collector (:mod:`exdbsql.engine.mvcc.gc_tuning`). A thread therefore releases the stale
+not count towards a run of the collector (:mod:`.mvcc.base.gc_tuning`). A thread therefore releases the stale
 plans and runs the collector once enough has been discarded. It never changes a table, so a reader keeps what it holds.
 """
 
@@ -13,7 +13,7 @@ from time import monotonic, sleep, thread_time
 from typing import Final
 from weakref import WeakKeyDictionary, ref
 
-from exdbsql.engine.mvcc.disposal import Disposal, Footprint
+from exdbsql.engine.mvcc.base.disposal import Disposal, Footprint
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.collector import collect_all
 

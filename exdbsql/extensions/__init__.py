@@ -6,7 +6,7 @@ Module           Attribute            Registered in
 ``__init__``     `MANIFEST`           :mod:`exdbsql.schema.base.manifests`
 ``types``        `TYPES`              :mod:`exdbsql.schema.types.registry`
 ``functions``    `MODULE`             :mod:`exdbsql.engine.query.functions.registry`
-``indexing``     `OPERATOR_CLASSES`   :mod:`exdbsql.engine.mvcc.operator_classes`
+``indexing``     `OPERATOR_CLASSES`   :mod:`exdbsql.engine.mvcc.indexing.operator_classes`
 ``triggers``     `TRIGGER_FUNCTIONS`  :mod:`exdbsql.engine.txn.triggers.built_in`
 ================ ==================== ===================================================
 

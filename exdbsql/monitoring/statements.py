@@ -10,7 +10,7 @@ from sys import getsizeof
 from time import time
 from typing import Final, NamedTuple
 
-from exdbsql.engine.mvcc.atomic import copy_of
+from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.monitoring.query_text import normalize
 from exdbsql.schema.base.locks import new_reentrant_lock
 

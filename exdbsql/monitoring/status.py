@@ -15,9 +15,9 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.durability.storage import Storage
-from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
+from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, row_size_function
 from exdbsql.engine.mvcc.places import row_cache_counts
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.readiness import why_not_ready
 from exdbsql.monitoring.statistics import Statistics
@@ -167,7 +167,7 @@ def may_read_statements(access: Access, user: str, role_id: int) -> bool:
     )
 
 
-def estimated_bytes(store: TableStore) -> int:
+def estimated_bytes(store: StoredTable) -> int:
     """The memory of a table's rows and index entries, extrapolated from a sample."""
     if store.is_on_disk:
         return store.size
@@ -221,7 +221,7 @@ def _unshipped(engine: Engine, node: ClusterNode) -> dict[tuple[str, int], int]:
     return node.exchange.unshipped()
 
 
-def _disk_bytes(store: TableStore) -> int | None:
+def _disk_bytes(store: StoredTable) -> int | None:
     try:
         return sum(map(store.storage.stored_bytes, {None, store.primary, *store.indexes.values()}))
     except DiskError:  # The status must work while a file is damaged.

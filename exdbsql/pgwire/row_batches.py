@@ -10,7 +10,7 @@ from uuid import UUID
 
 from exdbsql.common.binary_values import INT16, INT32, NULL
 from exdbsql.common.result import Row
-from exdbsql.engine.mvcc.generated_code import define
+from exdbsql.engine.mvcc.base.generated_code import define
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.types.sql_types import SqlType
 

@@ -18,14 +18,14 @@ from typing import Final
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.definition_changes import checked_indexes
 from exdbsql.engine.ddl.node_local_rows import another_origin, is_recorded, successors
-from exdbsql.engine.mvcc.batches import CACHED_ROWS, batches_of
-from exdbsql.engine.mvcc.derived_rows import sized_batches
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.base.batches import CACHED_ROWS, batches_of
+from exdbsql.engine.mvcc.base.derived_rows import sized_batches
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, KeyDots
 from exdbsql.engine.mvcc.places import frozen_copy, reset_dots
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dots, KeyDots
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.received_tables import replace_rows
 from exdbsql.engine.txn.commits import PreparedCommit, changes_of, reserve
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
@@ -58,7 +58,7 @@ class Detachment:
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
-        self._before: dict[TableStore, MutableMapping[Key, Row | None]] = {}
+        self._before: dict[StoredTable, MutableMapping[Key, Row | None]] = {}
         self._lock = new_lock()
         self._is_over = False
         engine.leave_cluster()
@@ -81,7 +81,7 @@ class Detachment:
                     self._keep_originals(store, writes)
             transaction.commit()
 
-    def _keep_originals(self, store: TableStore, writes: Writes) -> None:
+    def _keep_originals(self, store: StoredTable, writes: Writes) -> None:
         """The original rows of a table on disk are on disk too."""
         before = self._before.setdefault(store, {})
         if isinstance(before, dict) and (store.is_on_disk or isinstance(writes, SpilledWrites)):
@@ -146,7 +146,7 @@ class _SetAside:
 
     position: int
     definitions: Dictionary
-    tables: dict[TableStore, set[PreparedCommit]] = field(default_factory=dict)
+    tables: dict[StoredTable, set[PreparedCommit]] = field(default_factory=dict)
 
 
 class KeptTables:
@@ -185,7 +185,7 @@ class KeptTables:
                 self._kept.insert(0, aside)
         engine.prune()
 
-    def _take(self, store: TableStore, aside: _SetAside) -> None:
+    def _take(self, store: StoredTable, aside: _SetAside) -> None:
         engine = self._engine
         kept = frozen_copy(store, engine.head[0])
         kept.distributed = store.distributed
@@ -269,7 +269,7 @@ class KeptTables:
         report_doubtful(self.save_folder, definitions, [one for one in doubtful if one.fate != "dropped"])
 
     def _move_commits(
-        self, commits: Iterable[PreparedCommit], old: TableStore, store: TableStore, change: RowChange | None
+        self, commits: Iterable[PreparedCommit], old: StoredTable, store: StoredTable, change: RowChange | None
     ) -> None:
         """Point in-doubt writes at the restored table, and reserve their keys there so that they follow later DDL."""
         engine = self._engine
@@ -279,7 +279,7 @@ class KeptTables:
                 moved = [one for one in prepared.local_changes if one[0] is store]
                 prepared.reserved_in += reserve(moved, prepared, engine.links)
 
-    def _move(self, old: TableStore, store: TableStore) -> None:
+    def _move(self, old: StoredTable, store: StoredTable) -> None:
         """Rows that were written meanwhile stay, unless an exchange has brought a version that `old` has replaced."""
         engine = self._engine
         with engine.commit_lock:
@@ -304,14 +304,14 @@ class KeptTables:
         engine.prune()
 
 
-def _restored_rows(old: TableStore, store: TableStore) -> Iterator[Writes]:
+def _restored_rows(old: StoredTable, store: StoredTable) -> Iterator[Writes]:
     for keys, rows in sized_batches(old.rows_at(), CACHED_ROWS):
         yield dict(compress(zip(keys, rows, strict=True), _are_restored(old, store, keys)))
     for keys, _ in sized_batches(store.rows_at(), CACHED_ROWS):
         yield {key: None for key in compress(keys, _are_restored(old, store, keys)) if old.newest(key) is None}
 
 
-def _restored_dots(old: TableStore, store: TableStore) -> Iterator[KeyDots]:
+def _restored_dots(old: StoredTable, store: StoredTable) -> Iterator[KeyDots]:
     if store.distributed is not None and old.distributed is not None:
         for keyed in old.distributed.batches_unknown_to({}):
             yield list(compress(keyed, _are_restored(old, store, [key for key, _ in keyed])))
@@ -325,7 +325,7 @@ def _forget_removed(old: Dots, dots: Dots) -> None:
         dots.forget([key for key, former in zip(keys, old.get_many(keys), strict=True) if former is None])
 
 
-def _are_restored(old: TableStore, store: TableStore, keys: Sequence[Key]) -> list[bool]:
+def _are_restored(old: StoredTable, store: StoredTable, keys: Sequence[Key]) -> list[bool]:
     """For each key, whether `store` has no newer change than `old`."""
     if store.distributed is None or old.distributed is None:
         return [row is None for row in store.get_many(keys)]

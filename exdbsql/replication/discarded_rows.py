@@ -19,7 +19,7 @@ from typing import Final
 from exdbsql.cluster.host.attachment import refuse_another_cluster
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.node_local_rows import UNKNOWN_TABLE
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows, Fate
 from exdbsql.replication.local_changes import LocalChange, StreamedChanges, script_of
 from exdbsql.schema import sqlstate as states
@@ -150,7 +150,7 @@ def _doubtful_changes(doubtful: list[DoubtfulRows]) -> Iterator[LocalChange]:
                     yield LocalChange(store, key, before, row)
 
 
-def _all_rows(store: TableStore) -> Iterator[LocalChange]:
+def _all_rows(store: StoredTable) -> Iterator[LocalChange]:
     return (LocalChange(store, key, None, row) for key, row in store.rows_at().items())
 
 

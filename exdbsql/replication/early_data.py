@@ -23,8 +23,8 @@ from typing import Any, Final, Protocol
 
 from exdbsql.cluster.features import STAGED_COMMITS
 from exdbsql.cluster.state_machine import Part
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.moved_rows import with_origins_of
 from exdbsql.engine.txn.transaction import Transaction

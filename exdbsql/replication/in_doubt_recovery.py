@@ -12,7 +12,7 @@ arrived by then are aborted (R4, exactly-once application). Recovery ends in tha
 from collections.abc import Iterator
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.atomic import copy_of
+from exdbsql.engine.mvcc.base.atomic import copy_of
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.node_storage import NodeStorage

@@ -9,9 +9,9 @@ Only the origin of a commit checks the limit, so a larger row that is already st
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.ddl_parts import chunks_of
 from exdbsql.schema import sqlstate

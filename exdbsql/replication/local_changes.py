@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.replication.replay_guards import without_side_effects
 from exdbsql.replication.replay_order import Change, replay_order
@@ -33,7 +33,7 @@ _CHANGE_BYTES = 1000
 class LocalChange:
     """A row at the time of detaching and now. None means that the row is absent."""
 
-    store: TableStore
+    store: StoredTable
     key: Key
     before: Row | None
     after: Row | None

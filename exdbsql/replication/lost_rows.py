@@ -8,9 +8,9 @@ import os
 import secrets
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.disk.damaged_stores import ReadableCopy, uses_damaged_file
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import origin_of
+from exdbsql.engine.mvcc.damaged_stores import ReadableCopy, uses_damaged_file
+from exdbsql.engine.mvcc.dots.version_vectors import origin_of
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.received_tables import replace_rows
 from exdbsql.schema.base.dot_set import DotSet
 from exdbsql.schema.base.knowledge import MAX_RANGES, Knowledge
@@ -18,7 +18,7 @@ from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.model.table import REPLICATED
 
 
-def node_local_stores(engine: Engine) -> list[TableStore]:
+def node_local_stores(engine: Engine) -> list[StoredTable]:
     """Return the LOCAL and DISTRIBUTED tables."""
     return [store for store in engine.tables.values() if store.kind is not REPLICATED]
 
@@ -33,7 +33,7 @@ def rewrite_damaged(engine: Engine, *, reads_all: bool = False) -> dict[int, str
     return losses
 
 
-def _rewrite(engine: Engine, store: TableStore) -> str:
+def _rewrite(engine: Engine, store: StoredTable) -> str:
     before, copy = store.count(), ReadableCopy(store, origin_of(engine.node_id, secrets.randbits(32)))
     replace_rows(engine, store, copy.staged)
     copy.install_dots()
@@ -45,14 +45,14 @@ def _rewrite(engine: Engine, store: TableStore) -> str:
     return "the versions of some rows or deletions" if copy.has_lost_dots else ""
 
 
-def forget_rowless_dots(store: TableStore) -> None:
+def forget_rowless_dots(store: StoredTable) -> None:
     """Drop the dots of lost rows. Tombstones look the same, and go too."""
     if (dots := store.distributed) is not None:
         for batch in dots.batches_unknown_to({}):
             dots.forget([key for key, _ in batch if store.newest(key) is None])
 
 
-def claim_only_stored(engine: Engine, store: TableStore) -> None:
+def claim_only_stored(engine: Engine, store: StoredTable) -> None:
     """Reduce a table's knowledge to its stored and evicted dots. The vector stays, so no dot is issued again."""
     if (dots := store.distributed) is None:
         return

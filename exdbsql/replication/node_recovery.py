@@ -23,7 +23,7 @@ from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import Redo, read
 from exdbsql.engine.log.unapplied import cannot_apply
 from exdbsql.engine.log.wal import GAP, LogReader, WriteAheadLog
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.replication.pieces import read_slices
 from exdbsql.engine.replication.snapshot_import import SnapshotImport, is_head
 from exdbsql.engine.txn.commits import Changes, PreparedCommit

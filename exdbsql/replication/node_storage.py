@@ -37,7 +37,7 @@ from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.durability.table_files import capture, close_disk, open_disk
 from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.log.wal import NODE_FORMAT, CheckpointFile, LogReader, WriteAheadLog, is_left
-from exdbsql.engine.mvcc.empty_stack import with_room
+from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.replication.discarded_rows import save_replicated, write_script

@@ -22,8 +22,8 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.rehearsal import needs_rehearsal, rehearse, written_by
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.log.redo import Redo
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.txn.commits import changes_of, split_by_kind
 from exdbsql.engine.txn.ddl_parts import Ahead, chunks_of, with_parts, without_parts
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange

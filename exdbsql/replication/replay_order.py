@@ -7,7 +7,7 @@ takes. A dependency cycle has no valid order without deferred constraints, so on
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.schema.model.table import Table
 
 Change = tuple[Table, Row | None, Row | None]

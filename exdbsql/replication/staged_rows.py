@@ -16,11 +16,11 @@ from time import sleep
 from typing import Any, Final
 
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.disk.changed_keys import LISTED_KEYS
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.places import new_table
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.history_summary import KeyRange
@@ -146,7 +146,7 @@ class IncomingRows:
         self._joiner = Joiner()
         self._undecoded: bytes | None = None
         self._dictionary: Dictionary | None = None
-        self._stand_ins: dict[int, TableStore] = {}
+        self._stand_ins: dict[int, StoredTable] = {}
         self._writes: dict[int, SpilledWrites | dict[Key, Row | None]] = {}
 
     def decode_some(self, stage: Stage) -> None:
@@ -198,7 +198,7 @@ class IncomingRows:
         return self._writes[table_id]
 
 
-def _batches_in(part: bytes, stores: Mapping[int, TableStore]) -> Iterator[TableWrites]:
+def _batches_in(part: bytes, stores: Mapping[int, StoredTable]) -> Iterator[TableWrites]:
     batches = unpack(part)
     if not isinstance(batches, list) or not all(isinstance(batch, bytes) for batch in batches):
         raise ProtocolError("invalid part of a staged commit")

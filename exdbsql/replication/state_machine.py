@@ -36,9 +36,9 @@ from exdbsql.engine.compat import index_rules, text_ddl
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.errors import is_damage
 from exdbsql.engine.log.unapplied import cannot_apply
-from exdbsql.engine.mvcc.atomic import copy_of
-from exdbsql.engine.mvcc.empty_stack import with_room
-from exdbsql.engine.mvcc.storage import Writes
+from exdbsql.engine.mvcc.base.atomic import copy_of
+from exdbsql.engine.mvcc.base.empty_stack import with_room
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.replication.replicated_state import export_replicated
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.ddl_parts import with_parts, without_parts

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.cluster.features import SYSTEM_ROWS
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.system import commands, update_counts
 from exdbsql.engine.txn.system.transaction_ids import Assignment, current_ids, lost_id
 from exdbsql.engine.txn.transaction import Transaction
@@ -102,7 +102,7 @@ class SystemKeeper:
 
     # Update counts
 
-    def begin_counts(self, store: TableStore) -> None:
+    def begin_counts(self, store: StoredTable) -> None:
         """Count the updates of a table from now on. A query must not fail if the node cannot commit that."""
         if self._can_submit():
             with suppress(Error):

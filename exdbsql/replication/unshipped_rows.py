@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from exdbsql.engine.disk.errors import DiskError
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import node_of
+from exdbsql.engine.mvcc.dots.version_vectors import node_of
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import read_slices
 from exdbsql.engine.txn.doubtful_rows import DoubtfulRows
 from exdbsql.replication.discarded_rows import timestamp, write_durably
@@ -111,7 +111,7 @@ def _lost_changes(tables: list[DoubtfulRows], node_id: int, peers: Receivers) ->
                 yield change
 
 
-def _shipped(store: TableStore, node_id: int, peers: Receivers) -> DotSet:
+def _shipped(store: StoredTable, node_id: int, peers: Receivers) -> DotSet:
     """The dots whose rows this node need not save (rules 1 and 2)."""
     assert store.distributed is not None
 
@@ -125,7 +125,7 @@ def _shipped(store: TableStore, node_id: int, peers: Receivers) -> DotSet:
     return found
 
 
-def _rows_outside(store: TableStore, shipped: DotSet) -> Iterator[LocalChange]:
+def _rows_outside(store: StoredTable, shipped: DotSet) -> Iterator[LocalChange]:
     assert store.distributed is not None
     prefix = {origin: edges[1] for origin, edges in shipped.edges.items() if not edges[0]}
     for batch in store.distributed.batches_unknown_to(prefix):

@@ -16,7 +16,7 @@ from exdbsql.commands.syntax.control import AccessText, Control, Truncate
 from exdbsql.commands.syntax.resolution import WITH_NAMES, resolved_statement
 from exdbsql.engine.ddl.rebase import follow
 from exdbsql.engine.ddl.snapshot_catalog import SnapshotCatalog
-from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.query.binder.system.system_relations import new_source
 from exdbsql.engine.query.catalog.object_names import ObjectNames
 from exdbsql.engine.txn.catalogs import SessionCatalog

@@ -24,8 +24,8 @@ from exdbsql.common.cancellation import Cancellation, executing
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN, SessionInterface
 from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters, Result, result_of
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.catalog import Catalog
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.errors import Error, InterfaceError, ProgrammingError
@@ -222,7 +222,7 @@ class Session:
         return self.plans.catalog
 
     @property
-    def tables(self) -> Mapping[str, TableStore]:
+    def tables(self) -> Mapping[str, StoredTable]:
         """The tables that this session sees."""
         return self.plans.catalog.tables
 

@@ -1,6 +1,6 @@
 """Parses CREATE INDEX: the method, key columns and expressions, operator classes, sort order, options and WHERE.
 
-The engine checks the method and the classes (:mod:`exdbsql.engine.mvcc.index_methods`).
+The engine checks the method and the classes (:mod:`exdbsql.engine.mvcc.indexing.index_methods`).
 """
 
 from exdbsql.schema.base.copies import replace

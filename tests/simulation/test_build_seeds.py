@@ -4,8 +4,8 @@ import pytest
 
 from exdbsim.runs import SeedFailure, run_kind
 from exdbsql.engine.mvcc.builds import slices
+from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.table_build import TableBuild
-from exdbsql.engine.mvcc.journal import Journal
 from exdbsql.replication import rehearsals
 
 

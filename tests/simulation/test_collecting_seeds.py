@@ -27,7 +27,7 @@ BUGS = {
     "ddl.node_local_rows.dropped_rows": (lambda *_: (), "rows are lost"),
     "database.must_follow": (lambda _: False, "a writer got 40001"),
     "ddl.remote_ddl.moved_writes": (_without_defaults, "lacks a column"),
-    "mvcc.computed_index._while_usable": (lambda verify, *_: verify, "invalid input syntax"),
+    "mvcc.tables.computed_index._while_usable": (lambda verify, *_: verify, "invalid input syntax"),
 }
 
 

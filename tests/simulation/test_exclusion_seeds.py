@@ -114,7 +114,7 @@ def test_overlapping_ranges_have_one_holder(seeds):
         ("txn.table_code.newest_clash", Bookings),
         ("txn.constraints.newest_violation", Bookings),
         ("txn.exclusions.mutual_clash", Bookings),
-        ("mvcc.exclusion_index.SearchedEntries.first_clash", Migrations),
+        ("mvcc.tables.exclusion_index.SearchedEntries.first_clash", Migrations),
     ],
     ids=["generated proof", "certification", "rows of one commit", "validation by DDL"],
 )

@@ -107,7 +107,7 @@ def test_verdicts_follow_the_rules_of_the_active_level(machine, seeds):
         ("engine.compat.index_rules._different", lambda index, old: index),
         ("engine.compat.index_rules.same", lambda *values: True),
         ("engine.replication.snapshot_import._install_history", lambda *arguments: None),
-        ("engine.mvcc.table.TableStore.retired_indexes", lambda store: ()),
+        ("engine.mvcc.tables.table.StoredTable.retired_indexes", lambda store: ()),
         ("engine.replication.snapshot_import.CertificationHistory", HistoryWithoutRules),
     ],
 )

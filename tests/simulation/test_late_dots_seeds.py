@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 import exdbsql
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn.large import late_dots

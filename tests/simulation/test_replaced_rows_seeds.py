@@ -8,7 +8,7 @@ import pytest
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.migration_machine import MigrationMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.engine.mvcc import row_ids
+from exdbsql.engine.mvcc.tables import row_ids
 
 SEEDS = [pytest.param(range(2), marks=pytest.mark.slow), pytest.param(range(2, 40), marks=pytest.mark.soak)]
 
@@ -50,7 +50,7 @@ def test_a_failing_estimate_is_found_and_changes_no_outcome(monkeypatch):
     def measure_with_new_types(old, store, projection, omitted):
         return store.size_of_rows(map(projection.convert, omitted))
 
-    monkeypatch.setattr("exdbsql.engine.mvcc.takeover.converted_size", measure_with_new_types)
+    monkeypatch.setattr("exdbsql.engine.mvcc.memory.takeover.converted_size", measure_with_new_types)
     for seed in range(2):
         run_seed(seed, machine=BackfillMachine)
     assert "could not estimate a size" in advisory_failures.take()

@@ -16,7 +16,7 @@ from exdbsql.cluster.features import STAGED_COMMITS
 from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.ddl.rehearsal import rehearse_transaction
 from exdbsql.engine.ddl.resolution import resolve
-from exdbsql.engine.mvcc.disk import staged_batch
+from exdbsql.engine.mvcc import staged_batch
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn import history_summary
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -237,7 +237,7 @@ def test_rehearsals_change_no_outcome(monkeypatch, seeds):
         ("txn.large.early_checks._keeps_apart", lambda *_: True),
         ("txn.large.early_checks._Side._has_lost_parent", lambda *_: False),
         ("txn.large.early_checks._Side._has_orphan", lambda *_: False),
-        ("mvcc.disk.spilled_entries.SpilledEntries.write_difference", lambda *_: None),
+        ("mvcc.spill.spilled_entries.SpilledEntries.write_difference", lambda *_: None),
     ],
 )
 def test_a_broken_rehearsal_is_found(monkeypatch, target, broken):

@@ -1,4 +1,1 @@
-"""The builds that :mod:`exdbsql.engine.builds` runs: their base classes, and those of a table in memory.
-
-It may import what `mvcc` may import.
-"""
+"""The base classes of the builds that :mod:`exdbsql.engine.builds` runs, and the conversion of rows."""

@@ -8,10 +8,10 @@ had when the pass began, and a pass fails exactly if that new build would fail (
 from abc import ABC, abstractmethod
 from typing import Any, Protocol
 
+from exdbsql.engine.mvcc.base.derived_rows import Rows
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.slices import untracked_list
-from exdbsql.engine.mvcc.derived_rows import Rows
-from exdbsql.engine.mvcc.journal import Journal
-from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.steps import Steps
 
@@ -23,11 +23,11 @@ class Source(Protocol):
         """Return the present rows, which later changes do not affect."""
         ...
 
-    def _followed(self) -> Any:
+    def followed(self) -> Any:
         """Return the object whose changes a journal records. In memory, it is the mapping of the rows."""
         ...
 
-    def _new_journal(self) -> Journal:
+    def new_journal(self) -> Journal:
         """Record the changes from now on, for as long as the result is referenced."""
         ...
 
@@ -42,12 +42,12 @@ class FixedRows:
         """See `Source`."""
         return self._rows
 
-    def _followed(self) -> Any:
+    def followed(self) -> Any:
         return self._rows
 
-    def _new_journal(self) -> Journal:
+    def new_journal(self) -> Journal:
         """Return a journal that stays empty."""
-        return Journal(self._followed())
+        return Journal(self.followed())
 
 
 @lazy_dataclass(frozen=True)
@@ -89,13 +89,13 @@ class Build(ABC):
     def is_lost(self) -> bool:
         """Whether the source has moved or replaced its rows without telling the journal."""
         journal = self._journal
-        return journal is not None and not journal.follows(self.source._followed())
+        return journal is not None and not journal.follows(self.source.followed())
 
     def begin_pass(self, *, follows: bool = True) -> None:
         """Capture the rows of the next pass, while the source cannot change. Without `follows`, it is the only one."""
-        rows, journal = self.source._followed(), self._journal
+        rows, journal = self.source.followed(), self._journal
         if journal is None:
-            self._journal = self.source._new_journal() if follows else None
+            self._journal = self.source.new_journal() if follows else None
             self.steps = self._first_pass()
         elif former := journal.take():
             old = {key: row for key, row in former.items() if row is not None}
@@ -105,7 +105,7 @@ class Build(ABC):
 
     def _listed_rows(self) -> Delta:
         """Capture all rows of a source in memory."""
-        rows = self.source._followed()
+        rows = self.source.followed()
         self.total = len(rows)
         return Delta([], [], untracked_list(rows), untracked_list(rows.values()))
 

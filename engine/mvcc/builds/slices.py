@@ -11,9 +11,9 @@ from sys import maxsize
 from time import thread_time
 from typing import Any, Final, TypeVar
 
-from exdbsql.engine.mvcc.derived_rows import Rows, row_batches
-from exdbsql.engine.mvcc.gc_tuning import untrack
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.derived_rows import Rows, row_batches
+from exdbsql.engine.mvcc.base.gc_tuning import untrack
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.base.steps import Steps
 

@@ -4,11 +4,11 @@ from abc import abstractmethod
 from collections.abc import Callable, Collection
 from typing import Any, Protocol
 
+from exdbsql.engine.mvcc.base.disposal import Disposal
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Build, Delta, Source
+from exdbsql.engine.mvcc.builds.journal import Journal, Journals
 from exdbsql.engine.mvcc.builds.slices import time_slices
-from exdbsql.engine.mvcc.disposal import Disposal
-from exdbsql.engine.mvcc.journal import Journal, Journals
-from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.gc_untracking import untrack, untrack_each, untrack_nested
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.steps import Steps
@@ -56,12 +56,12 @@ class RowsBuild(Build):
         self._journals = Journals()
 
     @abstractmethod
-    def _followed(self) -> Any:
+    def followed(self) -> Any:
         """See `Source`."""
 
-    def _new_journal(self) -> Journal:
+    def new_journal(self) -> Journal:
         """See `Source`."""
-        return self._journals.new(self._followed())
+        return self._journals.new(self.followed())
 
     def continues_as(self, fresh: Build) -> bool:
         """Convert rows again if `fresh` has further chunks of values for them."""
@@ -94,9 +94,9 @@ class TableBuild(RowsBuild):
         self._rows: dict[Key, Row] = {}
         self.size = 0
         self._size_of = size_of
-        self.disposal = Disposal(self._rows, len(source._followed()))
+        self.disposal = Disposal(self._rows, len(source.followed()))
 
-    def _followed(self) -> Any:
+    def followed(self) -> Any:
         return self._rows
 
     def hand_over(self, store: Any) -> None:

@@ -7,20 +7,20 @@ needs no former values, because older snapshots derive those from the row versio
 from collections.abc import Callable, Iterator
 from typing import Any, cast
 
+from exdbsql.engine.mvcc.base.derived_rows import Rows
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Delta, Source
-from exdbsql.engine.mvcc.builds.entries_build import EntriesBuild
 from exdbsql.engine.mvcc.builds.slices import row_slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion, RowsBuild
-from exdbsql.engine.mvcc.derived_rows import Rows
 from exdbsql.engine.mvcc.disk.contents import Contents
-from exdbsql.engine.mvcc.disk.entry_keys import entry_keys
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
 from exdbsql.engine.mvcc.disk.rows import DiskRows
-from exdbsql.engine.mvcc.disk.value_check import ValueCheck
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.storage import NEWEST
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.encoding.entry_keys import entry_keys
+from exdbsql.engine.mvcc.spill.value_check import ValueCheck
+from exdbsql.engine.mvcc.tables.entries_build import EntriesBuild
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.storage import NEWEST
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import Error
 
@@ -36,10 +36,10 @@ class DiskTableBuild(RowsBuild):
         """See `Source`."""
         return PinnedRows(self._contents, NEWEST, {})
 
-    def _followed(self) -> Any:
+    def followed(self) -> Any:
         return self._contents
 
-    def hand_over(self, table: TableStore) -> None:
+    def hand_over(self, table: StoredTable) -> None:
         """Give the rows to a table. The tables of a rehearsal and of the commit share no set of indexes."""
         cast(DiskRows, table.storage)._adopt_contents(self._contents._copy(self._contents.rows, {}))
 

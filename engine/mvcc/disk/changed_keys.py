@@ -4,7 +4,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from exdbsql.engine.disk.key_space import KeySpace
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
 LISTED_KEYS: Final = 25_000

@@ -8,10 +8,10 @@ from typing import Final
 from exdbsql.engine.disk.range_cache import is_last
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, Bounds, first_part
 from exdbsql.engine.mvcc.disk.contents import Contents
-from exdbsql.engine.mvcc.disk.entry_keys import END
 from exdbsql.engine.mvcc.disk.entry_values import EntryValues
-from exdbsql.engine.mvcc.disk.layouts import StoredColumns
-from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.encoding.entry_keys import END
+from exdbsql.engine.mvcc.encoding.layouts import StoredColumns
+from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.row_encoding import unpacked
 

@@ -16,25 +16,25 @@ from weakref import WeakKeyDictionary
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.rocks import BATCH_BYTES
-from exdbsql.engine.mvcc.advisory_work import size_estimator
-from exdbsql.engine.mvcc.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.base.advisory_work import size_estimator
+from exdbsql.engine.mvcc.base.projection import Projection
+from exdbsql.engine.mvcc.base.row_sizes import row_size_function
+from exdbsql.engine.mvcc.base.versions import Key, Row, row_before
 from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys, ChangedKeys
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES
-from exdbsql.engine.mvcc.disk.entry_keys import encode_parts, entry_keys
 from exdbsql.engine.mvcc.disk.entry_values import EntryValues
 from exdbsql.engine.mvcc.disk.generations import Generation
-from exdbsql.engine.mvcc.disk.key_sample import KeySample
-from exdbsql.engine.mvcc.disk.layouts import Item, Layouts
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
 from exdbsql.engine.mvcc.disk.row_cache import CachedRows
-from exdbsql.engine.mvcc.disk.stale_keys import case_rules, is_current, is_worth_saving, stamp_of
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.memory import row_size_function
-from exdbsql.engine.mvcc.projection import Projection
-from exdbsql.engine.mvcc.row_counts import RowCounts
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row, row_before
+from exdbsql.engine.mvcc.encoding.entry_keys import encode_parts, entry_keys
+from exdbsql.engine.mvcc.encoding.key_sample import KeySample
+from exdbsql.engine.mvcc.encoding.layouts import Item, Layouts
+from exdbsql.engine.mvcc.encoding.stale_keys import case_rules, is_current, is_worth_saving, stamp_of
+from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.row_counts import RowCounts
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.sqlstate import SNAPSHOT_TOO_OLD
 from exdbsql.schema.types.key_encoding import encode_key
@@ -65,7 +65,7 @@ class Contents:
         statistics: what :mod:`.estimates` has derived from `sample`.
     """
 
-    def __init__(self, store: TableStore, disk: Disk, rows: KeySpace | None = None) -> None:
+    def __init__(self, store: StoredTable, disk: Disk, rows: KeySpace | None = None) -> None:
         self.disk, self.rows = disk, rows or disk.new_space()
         self.spaces: WeakKeyDictionary[Index, KeySpace] = WeakKeyDictionary()
         self.entry_values: WeakKeyDictionary[Index, tuple[EntryValues, EntryValues]] = WeakKeyDictionary()
@@ -103,7 +103,7 @@ class Contents:
         """Freeze this generation, and return its successor, which has no `past` yet."""
         return self._copy(self.rows.fork(), {index: space.fork() for index, space in self.spaces.items()})
 
-    def projected(self, store: TableStore, projection: Projection) -> "Contents":
+    def projected(self, store: StoredTable, projection: Projection) -> "Contents":
         """Return the newest rows under the definition of `store`, without indexes. Both use one handle of the rows."""
         other = self._copy(self.rows, {})
         other.layouts, other.entry_values = self.layouts.projected(store, projection), WeakKeyDictionary()
@@ -272,7 +272,7 @@ class Contents:
 
     # Checkpoints
 
-    def to_wire(self, store: TableStore) -> list[Any]:
+    def to_wire(self, store: StoredTable) -> list[Any]:
         """Describe the newest state, for a copy of the disk that is saved before the next commit."""
         spaces = [
             [name, self.space_of(index).number, stamp_of(index)]
@@ -284,7 +284,7 @@ class Contents:
         return [self.rows.number, spaces, self.layouts.to_wire(), self.versions.count, self.row_bytes, sample, rules]
 
     @staticmethod
-    def from_wire(store: TableStore, disk: Disk, wire: Sequence[Any]) -> "Contents":
+    def from_wire(store: StoredTable, disk: Disk, wire: Sequence[Any]) -> "Contents":
         """The inverse of `to_wire`, on a restored disk."""
         rows, spaces, layouts, count, row_bytes, sample, rules = wire
         contents = Contents(store, disk, disk.space(rows))
@@ -299,7 +299,7 @@ class Contents:
                     index.is_reviewed = True
         return contents
 
-    def _with_new_keys(self, store: TableStore) -> "Contents":
+    def _with_new_keys(self, store: StoredTable) -> "Contents":
         other = Contents(store, self.disk)
         for _, datas in self.rows.batches():
             other.fill(dict(map(self.layouts.decode, datas)), ())

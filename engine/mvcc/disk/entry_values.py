@@ -8,7 +8,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.types.column_decoding import EPOCH
 

@@ -6,15 +6,15 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final, TypeVar
 from weakref import ref
 
+from exdbsql.engine.mvcc.base.sorted_set import Bound
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.disk.contents import Contents
-from exdbsql.engine.mvcc.disk.entry_keys import END, encode_bounds, entry_keys
 from exdbsql.engine.mvcc.disk.index_reads import bounds_of
 from exdbsql.engine.mvcc.disk.rows import DiskRows
-from exdbsql.engine.mvcc.entry_counts import positions
-from exdbsql.engine.mvcc.index import OUTSIDE, Index
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.sorted_set import Bound
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.encoding.entry_keys import END, encode_bounds, entry_keys
+from exdbsql.engine.mvcc.indexing.entry_counts import positions
+from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.tables.overlay import Overlay
 
 T = TypeVar("T")
 

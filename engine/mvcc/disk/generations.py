@@ -11,11 +11,11 @@ from collections.abc import Collection, Iterable, Mapping
 from itertools import chain
 from typing import TYPE_CHECKING, NamedTuple
 
+from exdbsql.engine.mvcc.base.snapshots import Readers
+from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.disk.changed_keys import LISTED_KEYS, BulkKeys, ChangedKeys
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
-from exdbsql.engine.mvcc.snapshots import Readers
-from exdbsql.engine.mvcc.storage import NEWEST
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.tables.storage import NEWEST
 from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:

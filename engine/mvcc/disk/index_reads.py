@@ -6,17 +6,17 @@ from itertools import chain, compress, islice
 from operator import attrgetter, itemgetter
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.batches import FIRST_BATCH
-from exdbsql.engine.mvcc.disk.entry_keys import END, NULL_HIGH, encode_bounds, encode_value, find_values
-from exdbsql.engine.mvcc.disk.layouts import Columns
+from exdbsql.engine.mvcc.base.batches import FIRST_BATCH
+from exdbsql.engine.mvcc.base.sorted_set import Bound, Resumption
+from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.disk.ranges import Stretch, beyond, stretches
 from exdbsql.engine.mvcc.disk.rows import DiskRows
-from exdbsql.engine.mvcc.entries import keys_of_bucket
-from exdbsql.engine.mvcc.index import OUTSIDE, Index
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.sorted_set import Bound, Resumption
-from exdbsql.engine.mvcc.storage import NEWEST, View
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.encoding.entry_keys import END, NULL_HIGH, encode_bounds, encode_value, find_values
+from exdbsql.engine.mvcc.encoding.layouts import Columns
+from exdbsql.engine.mvcc.indexing.entries import keys_of_bucket
+from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.storage import NEWEST, View
 
 _Found = tuple[bytes, Key, Any]
 """A position in an index, a key and its row."""

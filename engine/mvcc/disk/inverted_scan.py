@@ -4,16 +4,16 @@ from collections.abc import Sequence
 from typing import Final
 
 from exdbsql.engine.disk.key_space import KeySpace
-from exdbsql.engine.mvcc.disk.conflicts import find_overlapping
+from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.rows import DiskRows
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.term_search import find
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.inverted_scan import Branch, overlap_probe, own_candidates
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.term_search import Matches
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.encoding.conflicts import find_overlapping
+from exdbsql.engine.mvcc.encoding.term_search import find
+from exdbsql.engine.mvcc.indexing.term_search import Matches
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.inverted_scan import Branch, overlap_probe, own_candidates
+from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.schema.base.preemption import give_way, yielding
 
 MOST_KEYS: Final = 100_000

@@ -11,11 +11,11 @@ from operator import itemgetter
 from typing import Final
 from weakref import ref
 
-from exdbsql.engine.mvcc.disk.entry_keys import entry_keys
-from exdbsql.engine.mvcc.disk.layouts import Item
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.sorted_set import SortedBlocks
-from exdbsql.engine.mvcc.versions import Chain, Key, Row, longer, row_at, thinned, trimmed, wants_thinning
+from exdbsql.engine.mvcc.base.sorted_set import SortedBlocks
+from exdbsql.engine.mvcc.base.versions import Chain, Key, Row, longer, row_at, thinned, trimmed, wants_thinning
+from exdbsql.engine.mvcc.encoding.entry_keys import entry_keys
+from exdbsql.engine.mvcc.encoding.layouts import Item
+from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.schema.base.locks import new_lock
 
 _MOST_DERIVED: Final = 64
@@ -34,7 +34,7 @@ class _FormerEntries:
 
 
 class OldVersions:
-    """Version chains (:mod:`exdbsql.engine.mvcc.versions`), and the number of rows at each version.
+    """Version chains (:mod:`exdbsql.engine.mvcc.base.versions`), and the number of rows at each version.
 
     Attributes:
         chains: by key, in the order of their last change.

@@ -5,9 +5,9 @@ from functools import cached_property
 from itertools import chain, compress, islice
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.mvcc.batches import BatchedMapping
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.batches import BatchedMapping
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.storage import Writes
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.disk.contents import Contents

@@ -6,15 +6,15 @@ from typing import Final, NamedTuple
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS
 from exdbsql.engine.disk.range_cache import is_last
-from exdbsql.engine.mvcc.batches import GROWTH
+from exdbsql.engine.mvcc.base.batches import GROWTH
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES
 from exdbsql.engine.mvcc.disk.column_reads import from_entries, read_columns
 from exdbsql.engine.mvcc.disk.contents import Contents
-from exdbsql.engine.mvcc.disk.layouts import Columns
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.shortcuts import FilteredColumns
-from exdbsql.engine.mvcc.storage import NEWEST
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.encoding.layouts import Columns
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.shortcuts import FilteredColumns
+from exdbsql.engine.mvcc.tables.storage import NEWEST
 
 _LONG_READ: Final = 128
 _FEW_ROWS: Final = 4

@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary, WeakSet
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.disk.column_cache import ENTRIES, ColumnCache, Segment, first_part
-from exdbsql.engine.mvcc.disk.layouts import Item
+from exdbsql.engine.mvcc.encoding.layouts import Item
 from exdbsql.schema.base.locks import new_lock
 
 _UNREAD_WRITES: Final = 200

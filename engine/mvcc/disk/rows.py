@@ -6,16 +6,14 @@ from typing import Any
 from weakref import ref
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.disk import (
-    generations,
-)
+from exdbsql.engine.mvcc.base.disposal import Disposal
+from exdbsql.engine.mvcc.base.versions import Key, Row, row_at
+from exdbsql.engine.mvcc.disk import generations
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
-from exdbsql.engine.mvcc.disposal import Disposal
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.storage import NEWEST, Storage, Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row, row_at
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.storage import NEWEST, Storage, Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 
 
 class DiskRows(Storage):
@@ -28,7 +26,7 @@ class DiskRows(Storage):
 
     disk: Disk
 
-    def __init__(self, table: TableStore, disk: Disk, contents: Contents | None = None) -> None:
+    def __init__(self, table: StoredTable, disk: Disk, contents: Contents | None = None) -> None:
         self.table, self.disk, self._contents = table, disk, contents or Contents(table, disk)
         self._disposal = Disposal({})
         self._moved_at: int | None = None
@@ -76,7 +74,7 @@ class DiskRows(Storage):
     def version_count(self) -> int:
         return generations.version_count(self._contents)
 
-    def _apply(self, table: TableStore, version: int, writes: Writes, is_repeated: bool = False) -> int:
+    def _apply(self, table: StoredTable, version: int, writes: Writes, is_repeated: bool = False) -> int:
         table.changed_at = version
         table._journals.note(writes)
         self._contents.commit(version, writes, table.secondary_indexes(), table.counts, is_repeated=is_repeated)
@@ -87,7 +85,7 @@ class DiskRows(Storage):
 
 
 class _Buckets:
-    """Answers the templates of :mod:`exdbsql.engine.mvcc.table`, which read the hash part of an index."""
+    """Answers the templates of :mod:`exdbsql.engine.mvcc.tables.table`, which read the hash part of an index."""
 
     __slots__ = ("_index",)
 

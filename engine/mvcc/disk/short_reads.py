@@ -1,18 +1,18 @@
-"""The short reads (:mod:`exdbsql.engine.mvcc.shortcuts`) of a table on disk. They decline if the reader has written to it."""
+"""The short reads (:mod:`.tables.shortcuts`) of a table on disk. They decline if the reader has written to it."""
 
 from typing import Any, Final
 
 from exdbsql.engine.disk.range_cache import is_last
-from exdbsql.engine.mvcc.batches import FIRST_BATCH
-from exdbsql.engine.mvcc.disk.entry_keys import encode_bounds
+from exdbsql.engine.mvcc.base.batches import FIRST_BATCH
+from exdbsql.engine.mvcc.base.keys import TOP
+from exdbsql.engine.mvcc.base.sorted_set import Bound
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.disk.index_reads import bounds_of
 from exdbsql.engine.mvcc.disk.ranges import read_stretch
 from exdbsql.engine.mvcc.disk.rows import DiskRows
-from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
-from exdbsql.engine.mvcc.keys import TOP
-from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
-from exdbsql.engine.mvcc.sorted_set import Bound
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.encoding.entry_keys import encode_bounds
+from exdbsql.engine.mvcc.tables.index import ALL_GROUPS, Index
+from exdbsql.engine.mvcc.tables.shortcuts import SHORT_RANGE
 
 _MOST_COUNTED: Final = 4096
 """A short read cannot be cancelled."""

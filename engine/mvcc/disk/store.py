@@ -7,35 +7,28 @@ from itertools import islice
 from typing import Any
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.batches import FIRST_BATCH
+from exdbsql.engine.mvcc.base.batches import FIRST_BATCH
+from exdbsql.engine.mvcc.base.disposal import Footprint
+from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.builds.build import Build, Source
+from exdbsql.engine.mvcc.builds.journal import Journal
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.disk import (
-    estimates,
-    generations,
-    index_reads,
-    inverted_scan,
-    short_reads,
-    successors,
-)
+from exdbsql.engine.mvcc.disk import estimates, generations, index_reads, inverted_scan, short_reads, successors
 from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild, DiskTableBuild
 from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys
-from exdbsql.engine.mvcc.disk.conflicts import among, candidates
 from exdbsql.engine.mvcc.disk.contents import Contents
-from exdbsql.engine.mvcc.disk.dots import move_dots
-from exdbsql.engine.mvcc.disk.entry_keys import END, entry_keys
 from exdbsql.engine.mvcc.disk.generations import Generation
-from exdbsql.engine.mvcc.disk.layouts import Columns
 from exdbsql.engine.mvcc.disk.ranges import stretches
 from exdbsql.engine.mvcc.disk.rows import DiskRows
-from exdbsql.engine.mvcc.disposal import Footprint
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.journal import Journal
-from exdbsql.engine.mvcc.memory import ROW_BYTES
-from exdbsql.engine.mvcc.storage import NEWEST, Inheritance, Select, Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.dots.dot_moves import move_dots
+from exdbsql.engine.mvcc.encoding.conflicts import among, candidates
+from exdbsql.engine.mvcc.encoding.entry_keys import END, entry_keys
+from exdbsql.engine.mvcc.encoding.layouts import Columns
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.storage import NEWEST, Inheritance, Select, Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.allocator import release_when_quiet
 from exdbsql.schema.errors import Error, InternalError
 
@@ -43,7 +36,7 @@ from exdbsql.schema.errors import Error, InternalError
 class DiskStore(DiskRows):
     """Adds scans, index reads, bulk changes and schema changes to the rows."""
 
-    def beside(self, table: TableStore) -> "DiskStore":
+    def beside(self, table: StoredTable) -> "DiskStore":
         return DiskStore(table, self.disk)
 
     # Reads
@@ -113,12 +106,12 @@ class DiskStore(DiskRows):
 
     # Commits
 
-    def _followed(self) -> Any:
+    def followed(self) -> Any:
         return self._contents
 
-    def _new_journal(self) -> Journal:
+    def new_journal(self) -> Journal:
         """The journal has missed a bulk change if its `rows` are no longer the store's contents."""
-        return self.table._journals.new(self._followed())
+        return self.table._journals.new(self.followed())
 
     def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
         self._contents.versions.thin(open_snapshots)
@@ -235,20 +228,20 @@ def _is_alike(index: Index, other: Index) -> bool:
     return index is other or (is_same and other.is_usable)
 
 
-def disk_store(table: TableStore) -> DiskStore:
+def disk_store(table: StoredTable) -> DiskStore:
     """Return the store of a table that is on disk and cannot move."""
     assert isinstance(table.storage, DiskStore)
     return table.storage
 
 
-def staged_like(table: TableStore, disk: Disk) -> DiskStore:
+def staged_like(table: StoredTable, disk: Disk) -> DiskStore:
     """Return an empty store on disk with the definition of `table`. It keeps entries for the same `Index` objects."""
-    staged = TableStore(table.definition, 0, partial(DiskStore, disk=disk))
+    staged = StoredTable(table.definition, 0, partial(DiskStore, disk=disk))
     staged.indexes = dict(table.indexes)
     return disk_store(staged)
 
 
-def open_saved(table: TableStore, disk: Disk, state: Sequence[Any]) -> None:
+def open_saved(table: StoredTable, disk: Disk, state: Sequence[Any]) -> None:
     """Give an empty table that nobody reads yet the rows of `DiskStore.saved_state`."""
     table.use(DiskStore(table, disk, Contents.from_wire(table, disk, state)))
     move_dots(table.distributed, disk)

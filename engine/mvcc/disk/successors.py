@@ -11,16 +11,16 @@ from copy import copy
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from exdbsql.engine.mvcc.base.projection import Projection
+from exdbsql.engine.mvcc.base.row_sizes import COLUMN_BYTES, ROW_BYTES
+from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.generations import Generation
-from exdbsql.engine.mvcc.disk.layouts import Item
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
 from exdbsql.engine.mvcc.disk.rows import DiskRows
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.memory import COLUMN_BYTES, ROW_BYTES
-from exdbsql.engine.mvcc.projection import Projection
-from exdbsql.engine.mvcc.storage import AFTER_ALL, Writes
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.encoding.layouts import Item
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.storage import AFTER_ALL, Writes
 
 
 class _Patched(Contents):
@@ -59,7 +59,7 @@ def borrow(
 
 
 class DiskTakeover:
-    """The :class:`~exdbsql.engine.mvcc.storage.Inheritance` of a store on disk."""
+    """The :class:`~exdbsql.engine.mvcc.tables.storage.Inheritance` of a store on disk."""
 
     def __init__(self, store: DiskRows, old: DiskRows, without: Collection[Key]) -> None:
         self._store, self._predecessor = store, old

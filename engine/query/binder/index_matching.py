@@ -16,7 +16,7 @@ from dataclasses import fields, replace
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.index_inputs import is_functional
+from exdbsql.engine.mvcc.indexing.index_inputs import is_functional
 from exdbsql.engine.query.binder.definitions import is_corrected, selected
 from exdbsql.engine.query.binder.queries.query import QueryBinder
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder

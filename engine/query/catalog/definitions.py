@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterator
 
-from exdbsql.engine.mvcc.index_methods import classes_of, find_class
+from exdbsql.engine.mvcc.indexing.index_methods import classes_of, find_class
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.schema.base.identifiers import quote_name, quote_names
 from exdbsql.schema.base.manifests import listing

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from exdbsql.engine.mvcc.built_in_classes import CLASSES
-from exdbsql.engine.mvcc.index_methods import classes_of, find_class
-from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.engine.mvcc.indexing.built_in_classes import CLASSES
+from exdbsql.engine.mvcc.indexing.index_methods import classes_of, find_class
+from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.directory import Trait
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows

@@ -7,11 +7,11 @@ from itertools import islice
 from math import ceil
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.index import OUTSIDE, Index
-from exdbsql.engine.mvcc.inverted_index import COMPANION
-from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, row_size_function
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.index import OUTSIDE, Index
+from exdbsql.engine.mvcc.tables.inverted_index import COMPANION
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.model.table import IndexDef, Table
 
 _PAGE_BYTES: Final = 8192
@@ -19,7 +19,7 @@ _SAMPLED_WRITES: Final = 1000
 _SAMPLED_ROWS: Final = 64
 
 
-def _stores(transaction: Any, name: str) -> tuple[TableStore, TableStore] | None:
+def _stores(transaction: Any, name: str) -> tuple[StoredTable, StoredTable] | None:
     """The store that has a table's committed rows, and the one that takes its writes. No altered table is filled."""
     for catalog in filter(None, (transaction.temporary, transaction.catalog)):
         if (table := catalog.dictionary.tables.get(name)) is not None:
@@ -29,7 +29,7 @@ def _stores(transaction: Any, name: str) -> tuple[TableStore, TableStore] | None
     return None if store is None else (store, store)
 
 
-def committed_store(transaction: Any, table: str) -> TableStore | None:
+def committed_store(transaction: Any, table: str) -> StoredTable | None:
     """The store that has a table's committed rows, unless another transaction has dropped it."""
     stores = _stores(transaction, table)
     return None if stores is None else stores[0]
@@ -61,7 +61,7 @@ def row_count(table: str, index: IndexDef | None, transaction: Any) -> float:
     return float(max(round(count), 0))
 
 
-def _indexed_rows(store: TableStore, index: Index) -> float:
+def _indexed_rows(store: StoredTable, index: Index) -> float:
     if index.is_inverted or index in store.exclusions:
         rows = store.sample(_SAMPLED_ROWS)
         return store.count() * sum(index.value_of(row) is not OUTSIDE for row in rows) / max(len(rows), 1)
@@ -88,7 +88,7 @@ def page_count(table: str, index: IndexDef | None, transaction: Any) -> int:
 
 def table_bytes(transaction: Any, table: str) -> int:
     """The size of a table's rows."""
-    store: TableStore = transaction.table(table)
+    store: StoredTable = transaction.table(table)
     if store.is_on_disk:
         return store.storage.stored_bytes()
     size, of_keys = row_size_function(store.definition), KEY_ENTRY_BYTES * len(store.definition.uniques)
@@ -97,7 +97,7 @@ def table_bytes(transaction: Any, table: str) -> int:
 
 def index_bytes(transaction: Any, table: str, index: str | None = None) -> int:
     """The size of one index of a table, or of all."""
-    store: TableStore = transaction.table(table)
+    store: StoredTable = transaction.table(table)
     if store.is_on_disk:
         indexes = filter(None, (store.primary, *store.indexes.values()))
         return sum(

@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.catalog import Catalog
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.codegen.harmless import is_column
 from exdbsql.engine.query.codegen.part_order import may_change_a_row_twice
 from exdbsql.engine.query.codegen.sequence_calls import uses_sequences
@@ -49,7 +49,7 @@ def assigned_columns(row: CheckedRow, values: Sequence[Expr], old_rel: int) -> f
     return assigned.union(at for at, _ in row.generated)
 
 
-def conflict_mode(conflict: OnConflict, store: TableStore) -> int:
+def conflict_mode(conflict: OnConflict, store: StoredTable) -> int:
     """The lock of ON CONFLICT on an existing row. A key from ``excluded`` usually stays, or else its check locks it."""
     if (values := conflict.new_row) is None:
         return PROBE

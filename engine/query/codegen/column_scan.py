@@ -1,6 +1,6 @@
 """Generates columnar scans, such as ``for price, grp in zip(prices, grps)``.
 
-The column lists are cached until the table changes (:mod:`exdbsql.engine.mvcc.scan_cache`). A columnar scan suits
+The column lists are cached until the table changes (:mod:`.mvcc.memory.scan_cache`). A columnar scan suits
 aggregates, DISTINCT and projections that read few columns of many rows. It cannot supply whole rows.
 """
 
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.shortcuts import FilteredColumns
+from exdbsql.engine.mvcc.tables.shortcuts import FilteredColumns
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.harmless import PLAIN
 from exdbsql.engine.query.codegen.module import Frame, Module

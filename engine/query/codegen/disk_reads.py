@@ -4,8 +4,8 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.catalog import Catalog
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.tree import PartitionTree, tree_of
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.codegen.spilling import may_read_many
@@ -19,7 +19,7 @@ _MOST_NESTED: Final = 100
 """Nested iterators use the stack."""
 
 
-def scanned_stores(bound: BoundStatement, catalog: Catalog) -> list[TableStore | PartitionTree]:
+def scanned_stores(bound: BoundStatement, catalog: Catalog) -> list[StoredTable | PartitionTree]:
     """The tables of which a statement may read many rows."""
     parts = walk(evaluated_parts(bound) if bound.changes or bound.tables else bound.query)
     names = {part.table: None for part in parts if type(part) is Scan and may_read_many(part)}
@@ -53,7 +53,7 @@ def expect_disk(module: Module, bound: BoundStatement) -> None:
 class _SpillingForm:
     """Compiles a function on first use. Its plan may name indexes, so there is none after they have changed."""
 
-    def __init__(self, stores: Sequence[TableStore], compile_form: Callable[[], Any]) -> None:
+    def __init__(self, stores: Sequence[StoredTable], compile_form: Callable[[], Any]) -> None:
         self._indexes = [(store, dict(store.indexes)) for store in stores]
         self._compile, self._function = compile_form, None
 
@@ -67,13 +67,13 @@ class _SpillingForm:
 
 
 def switch_lines(
-    module: Module, tables: Sequence[TableStore | PartitionTree], compile_form: Callable[[], Any], has_events: bool
+    module: Module, tables: Sequence[StoredTable | PartitionTree], compile_form: Callable[[], Any], has_events: bool
 ) -> list[str]:
     """The first lines of a usual form, which call the spilling form if `reads_disk` holds for some stores.
 
     With `has_events`, the statement reads a transition table, which may spill once any write buffer has.
     """
-    stores, tests, form = list[TableStore](), ["txn.has_spilled"] * has_events, module.name("spilling")
+    stores, tests, form = list[StoredTable](), ["txn.has_spilled"] * has_events, module.name("spilling")
     for table in tables:
         name = module.bind(f"table_{table.name}", table)
         if isinstance(table, PartitionTree):

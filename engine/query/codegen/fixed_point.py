@@ -2,7 +2,7 @@
 
 With two decimals per column, ``sum(price * (1 - discount))`` is an integer sum in units of 0.0001. Converting it to
 numeric at the end gives the same digits and is faster. Whether integer columns are available is known only at run time
-(:mod:`exdbsql.engine.mvcc.fixed_point`), so the general path is generated too.
+(:mod:`exdbsql.engine.mvcc.base.fixed_point`), so the general path is generated too.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from itertools import count
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from exdbsql.engine.mvcc.fixed_point import MOST_DIGITS, bound_of, decimal_of, places_in
+from exdbsql.engine.mvcc.base.fixed_point import MOST_DIGITS, bound_of, decimal_of, places_in
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan
 from exdbsql.engine.query.codegen.constants import is_constant
 from exdbsql.engine.query.codegen.index_reads import key_of

@@ -9,7 +9,7 @@ from functools import partial
 from itertools import chain
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.query.codegen.change_statements import StatementCompiler
 from exdbsql.engine.query.codegen.disk_reads import expect_disk, scanned_stores, switch_lines
 from exdbsql.engine.query.codegen.module import Module, indented

@@ -1,11 +1,11 @@
-"""Generates the arguments of the functions in :mod:`exdbsql.engine.mvcc.short_scan` for an access path."""
+"""Generates the arguments of the functions in :mod:`exdbsql.engine.mvcc.memory.short_scan` for an access path."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
-from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
-from exdbsql.engine.mvcc.keys import TOP
+from exdbsql.engine.mvcc.base.keys import TOP
+from exdbsql.engine.mvcc.tables.index import ALL_GROUPS, Index
 from exdbsql.engine.query.codegen.harmless import is_harmless
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.ir.expressions import Expr

@@ -7,8 +7,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.ir import plan as p
@@ -92,7 +92,7 @@ class IndexReads:
         """Source of the value of each test, separated by commas."""
         return ", ".join((self._listed if test.is_list else self.compiler.value)(test.value) for test in tests)
 
-    def _global(self, label: str, access: p.Access, make: Callable[[TableStore, Any], Any]) -> str:
+    def _global(self, label: str, access: p.Access, make: Callable[[StoredTable, Any], Any]) -> str:
         """Source of an object that is made from the store and an access path."""
         return self.module.bind(label, make(self.module.database.table(self.table), access))
 
@@ -211,7 +211,7 @@ class IndexReads:
         return f"{read}({self.module.reader}, {prefixes or self._prefixes(access)}, {rest})"
 
 
-def index_of(store: TableStore, access: p.Access | None) -> Index:
+def index_of(store: StoredTable, access: p.Access | None) -> Index:
     """The one index that an access path reads."""
     assert isinstance(access, (p.SeekAccess, p.ListAccess, p.RangeAccess))
     return primary_of(store) if access.index is None else store.indexes[access.index]

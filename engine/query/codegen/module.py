@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from dataclasses import field
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.generated_code import indented as indented  # noqa: PLC0414  # re-exported
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.generated_code import indented as indented  # noqa: PLC0414  # re-exported
+from exdbsql.engine.mvcc.tables.catalog import Catalog
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.codegen.namespace import Namespace
 from exdbsql.engine.query.codegen.yield_points import with_yield_points
 from exdbsql.engine.query.ir.setting_dependence import reads_settings
@@ -83,7 +83,7 @@ class Module(Namespace):
 
     def store(self, table: str) -> str:
         """The global name of a table."""
-        store: TableStore = self.database.table(table)
+        store: StoredTable = self.database.table(table)
         return self.bind(f"table_{table}", store)
 
     def is_partitioned(self, table: str) -> bool:
@@ -92,8 +92,8 @@ class Module(Namespace):
 
     def index(self, table: str, index: str | None) -> str:
         """The global name of an index; None is the primary key."""
-        store: TableStore = self.database.table(table)
-        found: Index | TableStore = store if index is None else store.indexes[index]
+        store: StoredTable = self.database.table(table)
+        found: Index | StoredTable = store if index is None else store.indexes[index]
         return self.store(table) if index is None else self.bind(f"index_{index}", found)
 
 

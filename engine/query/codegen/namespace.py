@@ -16,7 +16,7 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import field
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.generated_code import define, define_cached
+from exdbsql.engine.mvcc.base.generated_code import define, define_cached
 from exdbsql.engine.query.runtime import ALL_NAMES
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.overrides import with_overrides

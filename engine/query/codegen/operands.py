@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import chain
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.query.codegen.function import clock_lines
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler

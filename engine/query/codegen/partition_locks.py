@@ -6,8 +6,8 @@ A partition to which a row is routed is locked at that time (:mod:`exdbsql.sessi
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
+from exdbsql.engine.mvcc.base.expression_errors import ROW_ERRORS
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.partitions.tree import PartitionTree, tree_of
 from exdbsql.engine.query.codegen.operands import (
     compile_list,

@@ -10,7 +10,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.tree import Leaf, tree_of
 from exdbsql.engine.query.codegen.column_scan import scanned_columns
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
@@ -89,7 +89,7 @@ class _LeafReads(IndexReads):
 
     paths: dict[Leaf, Any]
 
-    def _global(self, label: str, access: p.Access, make: Callable[[TableStore, Any], Any]) -> str:
+    def _global(self, label: str, access: p.Access, make: Callable[[StoredTable, Any], Any]) -> str:
         return f"{self.module.bind(label, {leaf: make(leaf.store, path) for leaf, path in self.paths.items()})}[leaf]"
 
     def _branch(self, at: int) -> IndexReads:

@@ -5,7 +5,7 @@ function. None selects the general path, which also reports all errors.
 
     read(literals, parameters, snapshot, own, session) -> rows or None
 
-The function follows the protocol of :mod:`exdbsql.engine.mvcc.table`: it reads the newest rows with atomic calls and
+The function follows the protocol of :mod:`.mvcc.memory.rows`: it reads the newest rows with atomic calls and
 checks `changed_at` *afterwards*. It returns the rows visible to `snapshot`. The snapshot need not be registered,
 because older versions are never read. `own` has the caller's write buffers by table. The caller must not track reads.
 
@@ -18,8 +18,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
+from exdbsql.engine.mvcc.base.expression_errors import ROW_ERRORS
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.partitions.tree import tree_of
 from exdbsql.engine.query.codegen.brief_reads import reads_few_rows
 from exdbsql.engine.query.codegen.harmless import HARMLESS, is_harmless

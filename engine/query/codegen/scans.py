@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from itertools import takewhile
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.mvcc.term_search import Matches, StreamedMatches
+from exdbsql.engine.mvcc.indexing.term_search import Matches, StreamedMatches
 from exdbsql.engine.query.codegen.column_scan import scanned_columns
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.index_reads import Demand, IndexReads, key_of

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
-from exdbsql.engine.mvcc.expression_errors import ROW_ERRORS
+from exdbsql.engine.mvcc.base.expression_errors import ROW_ERRORS
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.codegen.operands import compile_tuple, reads_session
 from exdbsql.engine.query.ir.expressions import Expr, Param

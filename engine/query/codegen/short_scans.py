@@ -7,8 +7,8 @@ from functools import partial
 from itertools import chain
 from typing import Any, NamedTuple
 
-from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.shortcuts import SHORT_RANGE
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.index_reads import key_of
 from exdbsql.engine.query.codegen.module import Frame
@@ -36,7 +36,7 @@ class _NewestReads(NamedTuple):
     snapshot: int
     own: Any
 
-    def get(self, store: TableStore, key: Any) -> Any:
+    def get(self, store: StoredTable, key: Any) -> Any:
         row = row_getter(store, self.own)(key)
         if store.changed_at > self.snapshot:
             raise NotShort

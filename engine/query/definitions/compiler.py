@@ -3,7 +3,7 @@
 from functools import partial
 from typing import Final
 
-from exdbsql.engine.mvcc.definition_compiler import DefinitionCompiler
+from exdbsql.engine.mvcc.tables.definition_compiler import DefinitionCompiler
 from exdbsql.engine.query.binder.functions.calls import is_built_in_function
 from exdbsql.engine.query.definitions.expression_checks import (
     bind_expression,

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from exdbsql.engine.ddl.alterations import single_steps, type_changes
-from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder.definitions import check_view
 from exdbsql.engine.query.definitions.expression_checks import check_definitions
 from exdbsql.engine.query.definitions.row_functions import change_function

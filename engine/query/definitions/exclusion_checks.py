@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from exdbsql.engine.mvcc.index_methods import column_classes, find_class, missing_class
+from exdbsql.engine.mvcc.indexing.index_methods import column_classes, find_class, missing_class
 from exdbsql.engine.query.binder.definitions import ROW_REL, new_expression
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name

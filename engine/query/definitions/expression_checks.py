@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from exdbsql.engine.mvcc.index_methods import column_classes
+from exdbsql.engine.mvcc.indexing.index_methods import column_classes
 from exdbsql.engine.query.binder.definitions import (
     IMMUTABLE_PLACES,
     bound_check,

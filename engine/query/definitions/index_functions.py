@@ -1,16 +1,16 @@
 """Compiles the key functions of partial indexes and expression indexes.
 
-:mod:`exdbsql.engine.mvcc.computed_index` requests one when it creates such an index.
+:mod:`exdbsql.engine.mvcc.tables.computed_index` requests one when it creates such an index.
 """
 
 from __future__ import annotations
 
 from functools import partial
 
-from exdbsql.engine.mvcc.catalog import Definitions
-from exdbsql.engine.mvcc.computed_index import IndexFunction
-from exdbsql.engine.mvcc.index import OUTSIDE, column_part
-from exdbsql.engine.mvcc.keys import KeyPart, canonical
+from exdbsql.engine.mvcc.base.keys import KeyPart, canonical
+from exdbsql.engine.mvcc.tables.catalog import Definitions
+from exdbsql.engine.mvcc.tables.computed_index import IndexFunction
+from exdbsql.engine.mvcc.tables.index import OUTSIDE, column_part
 from exdbsql.engine.query.binder.definitions import stored_expression
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.function import compile_function

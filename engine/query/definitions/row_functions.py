@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.definition_compiler import RowFunctions
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.catalog import Catalog
+from exdbsql.engine.mvcc.tables.definition_compiler import RowFunctions
 from exdbsql.engine.query.binder.definitions import (
     ROW_REL,
     bound_check,

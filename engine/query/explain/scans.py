@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from exdbsql.engine.mvcc.inverted_index import COMPANION
+from exdbsql.engine.mvcc.tables.inverted_index import COMPANION
 from exdbsql.engine.query.explain.expressions import show, show_all
 from exdbsql.engine.query.explain.nodes import Estimates, PlanNode
 from exdbsql.engine.query.ir.expressions import Const, Expr, InArray

@@ -4,9 +4,9 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime
 
-from exdbsql.engine.mvcc.catalog import Definitions
-from exdbsql.engine.mvcc.expression_errors import with_known_errors
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.expression_errors import with_known_errors
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.binder.definitions import ROW_REL, new_expression
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Frame, Module

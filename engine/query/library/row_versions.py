@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from hashlib import blake2b
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import bounds_of, projection
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.system.transaction_ids import FIRST_NORMAL_ID
@@ -43,7 +43,7 @@ def row_identifier(*key: Any) -> int:
 class RowFinder:
     """Finds the rows of one table by ``ctid``, during one statement. An unknown hash costs one scan of the keys."""
 
-    def __init__(self, txn: Reads, store: TableStore) -> None:
+    def __init__(self, txn: Reads, store: StoredTable) -> None:
         self._txn, self._store = txn, store
         self._all_keys: dict[int, Key] | None = None
 

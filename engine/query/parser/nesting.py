@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TypeVar
 
-from exdbsql.engine.mvcc.empty_stack import with_room
+from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.schema.base.recursion import too_complex
 
 T = TypeVar("T")

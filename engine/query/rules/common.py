@@ -7,7 +7,7 @@ from dataclasses import replace
 from operator import is_
 from typing import Any, Protocol, TypeAlias, TypeVar
 
-from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
 from exdbsql.engine.partitions.tree import PartitionTree
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.ir.expressions import Column, Expr

@@ -10,8 +10,8 @@ from math import isfinite
 from operator import itemgetter
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.schema.base.preemption import give_way
 
@@ -69,7 +69,7 @@ class BatchSearch(NamedTuple):
 
     txn: Reads
     form: BatchForm
-    store: TableStore
+    store: StoredTable
     members: Sequence[Any]
     position: int | None
     expression: Hashable

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.keys import canonical
+from exdbsql.engine.mvcc.base.keys import canonical
 from exdbsql.engine.query.ir.plan import KeyTest
 from exdbsql.engine.query.runtime.patterns import PREFIX_FUNCTIONS, matches_only, next_start
 from exdbsql.schema.base.preemption import yielding

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
 from typing import Any
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.runtime.spilling.row_file import RowFile, buffered
 from exdbsql.engine.query.runtime.spilling.work_area import FEW_ROWS, work_area
 from exdbsql.engine.txn.large import pending_rows
@@ -17,7 +17,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import Changed
 
 
-def all_found(txn: Transaction, store: TableStore, items: Iterator[Any]) -> list[Any] | RowFile:
+def all_found(txn: Transaction, store: StoredTable, items: Iterator[Any]) -> list[Any] | RowFile:
     """Read all items of a change."""
     first = [*islice(items, few := FEW_ROWS if store.is_on_disk else pending_rows.ONE_BATCH)]
     if len(first) < few or not txn._database.placement.allows_disk(store.definition):

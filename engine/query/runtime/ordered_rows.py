@@ -7,8 +7,8 @@ from itertools import chain, groupby, islice
 from operator import itemgetter
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.query.ir.plan import RangeAccess
 from exdbsql.engine.query.runtime.ordering import Key, first_rows, sorted_rows
 from exdbsql.schema.base.preemption import yielding

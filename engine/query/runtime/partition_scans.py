@@ -5,8 +5,8 @@ from heapq import merge
 from itertools import chain
 from typing import Any
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.partitions.bounds import RangeBounds, projection
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree
 from exdbsql.engine.query.ir.plan import RangeAccess

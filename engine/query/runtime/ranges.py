@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, product
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.ir.plan import KeyTest, RangeAccess
 from exdbsql.engine.query.runtime.key_intervals import (
     EVERYTHING,
@@ -36,7 +36,7 @@ _MOST_SKIPS: Final = 256
 
 def ranges(
     txn: Reads,
-    index: Index | TableStore,
+    index: Index | StoredTable,
     prefixes: Iterable[Part],
     low: Part,
     high: Part,

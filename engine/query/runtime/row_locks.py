@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.tree import Leaf
 from exdbsql.engine.query.ir.plan import RowLock
 from exdbsql.engine.txn.constraints import write_conflict
@@ -44,7 +44,7 @@ class LockedTable(NamedTuple):
     """
 
     clause: RowLock
-    store: TableStore
+    store: StoredTable
     path: tuple[int, ...]
     leaves: Sequence[Leaf] = ()
     leaf: Leaf | None = None
@@ -158,7 +158,7 @@ class QueryLocks:
             txn.locker.selected.append((store, keys, mode, self._snapshot))
         return rows
 
-    def _is_own_change(self, store: TableStore, key: Key) -> bool:
+    def _is_own_change(self, store: StoredTable, key: Key) -> bool:
         """Whether this transaction has changed a row since the query began. PostgreSQL then omits the row."""
         writes = self._txn.by_table[store].writes
         if key in writes:

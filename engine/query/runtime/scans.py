@@ -5,12 +5,12 @@ from itertools import chain, islice
 from operator import itemgetter
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.batches import CACHED_ROWS
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.sorted_set import Bound
-from exdbsql.engine.mvcc.storage import Select, Storage
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.batches import CACHED_ROWS
+from exdbsql.engine.mvcc.base.sorted_set import Bound
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.storage import Select, Storage
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.table_scan import is_large, reads_disk
@@ -20,7 +20,7 @@ _LAZY_SHARE: Final = 32
 """A lazy scan uses the table's cached list once a batch would have more than one row in this many."""
 
 
-def scan_lazily(txn: Reads, store: TableStore) -> Iterable[Row]:
+def scan_lazily(txn: Reads, store: StoredTable) -> Iterable[Row]:
     """Like `Reads.scan`, for a caller that may need only the first rows."""
     storage = store.storage
     if reads_disk(txn, store):
@@ -32,7 +32,7 @@ def scan_lazily(txn: Reads, store: TableStore) -> Iterable[Row]:
     return chain.from_iterable(_batches(txn, store, storage))
 
 
-def _batches(txn: Reads, store: TableStore, storage: Storage) -> Iterator[Iterable[Row]]:
+def _batches(txn: Reads, store: StoredTable, storage: Storage) -> Iterator[Iterable[Row]]:
     writes = txn.by_table[store].writes if store in txn.by_table else {}
     size, given = _FIRST_BATCH, 0
     seen: dict[Key, Row | None] = {}
@@ -55,7 +55,7 @@ def _batches(txn: Reads, store: TableStore, storage: Storage) -> Iterator[Iterab
     yield (row for key, row in txn.items(store) if key not in seen) if seen else txn.scan(store)
 
 
-def filtered(txn: Reads, store: TableStore, select: Select, with_keys: bool) -> Iterable[Row]:
+def filtered(txn: Reads, store: StoredTable, select: Select, with_keys: bool) -> Iterable[Row]:
     """Apply a filter to all visible rows, or (key, row) pairs. It must have no effects, because it may run twice.
 
     The table is read in batches, so that the rows are still in the processor's cache when the caller uses them.
@@ -67,7 +67,7 @@ def filtered(txn: Reads, store: TableStore, select: Select, with_keys: bool) -> 
     return chain.from_iterable(store.scan(txn.snapshot, select, with_keys, key_of))
 
 
-def filtered_by_key(txn: Reads, store: TableStore, select: Select, start: Bound, stop: Bound) -> Iterable[Row] | None:
+def filtered_by_key(txn: Reads, store: StoredTable, select: Select, start: Bound, stop: Bound) -> Iterable[Row] | None:
     """Apply a filter to a range of primary keys, and fetch only the rows that pass.
 
     Return None if the index does not have the keys that the transaction sees.
@@ -88,7 +88,7 @@ def count_in_index(txn: Reads, index: Index, prefix: Any, start: Bound, stop: Bo
     return index.store.storage.count_short(index, prefix, start, stop, txn.snapshot, txn.by_table)
 
 
-def row_getter(store: TableStore, by_table: Any) -> Callable[[Key], Row | None]:
+def row_getter(store: StoredTable, by_table: Any) -> Callable[[Key], Row | None]:
     """Return a function that finds the own or else the newest row of a key. The caller compares the version."""
     if store not in by_table:
         return store.newest

@@ -3,12 +3,12 @@
 from collections.abc import Container, Iterable, Sequence
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.inverted_index import InvertedIndex
-from exdbsql.engine.mvcc.inverted_scan import Branch
-from exdbsql.engine.mvcc.shortcuts import SHORT_RANGE
-from exdbsql.engine.mvcc.storage import NEWEST
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.inverted_index import InvertedIndex
+from exdbsql.engine.mvcc.tables.inverted_scan import Branch
+from exdbsql.engine.mvcc.tables.shortcuts import SHORT_RANGE
+from exdbsql.engine.mvcc.tables.storage import NEWEST
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.runtime.scans import scan_lazily
 from exdbsql.engine.txn.reads import Reads
 
@@ -25,7 +25,7 @@ class Searcher:
 
     def __init__(
         self,
-        store: TableStore,
+        store: StoredTable,
         branches: Iterable[tuple[str, Sequence[tuple[int, str]]]],
         is_limited: bool,
         with_keys: bool,
@@ -53,7 +53,7 @@ class Searcher:
                 branches.append((index, conditions))
         return branches
 
-    def few_rows(self, snapshot: int, own: Container[TableStore], *operands: Any) -> list[Any] | None:
+    def few_rows(self, snapshot: int, own: Container[StoredTable], *operands: Any) -> list[Any] | None:
         """Like `rows`, for the short form of a query. None if it has many rows, own writes or a newer commit."""
         store = self._store
         if store in own or store.changed_at > snapshot:

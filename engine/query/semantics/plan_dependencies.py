@@ -8,7 +8,7 @@ A plan that reads the system catalogs depends on the whole dictionary.
 
 from collections.abc import Iterable, Iterator
 
-from exdbsql.engine.mvcc.catalog import Catalog, Definitions
+from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions
 from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import keys_from_rows, keys_to_rows

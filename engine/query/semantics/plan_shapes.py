@@ -5,7 +5,7 @@ from dataclasses import field
 from operator import attrgetter
 from typing import Any, Final, Generic, Protocol, TypeVar
 
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.semantics.plan_dependencies import PlanDependencies
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 
@@ -55,7 +55,7 @@ class LastingShapes(Generic[P]):
 
     def __init__(self) -> None:
         self._shapes: dict[ShapeKey, Shape[P]] = {}
-        self._stores: set[TableStore] = set()
+        self._stores: set[StoredTable] = set()
 
     def add(self, key: ShapeKey, shape: Shape[P]) -> None:
         """Keep the plans of a shape, except those that any DDL outdates."""

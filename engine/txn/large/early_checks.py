@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
 from exdbsql.engine.builds.builder import Rehearsal
 from exdbsql.engine.disk.spilled_map import SpilledMap
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.reservations import SpilledReservations
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.base.reservations import SpilledReservations
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import relied_on, subject_of, violation_of
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Waivers
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 _KEYS_PER_STEP: Final = 500
 
-Tolerates = Callable[[SpilledWrites, TableStore, Writes], bool]
+Tolerates = Callable[[SpilledWrites, StoredTable, Writes], bool]
 """Given the writes, a table and the former rows of its changed keys: whether a check still passes."""
 
 
@@ -59,12 +59,12 @@ class Check(NamedTuple):
     """
 
     subject: Hashable
-    tables: Iterable[TableStore]
+    tables: Iterable[StoredTable]
     accepts: Callable[[Writes], bool]
     tolerates: Tolerates
     passed_at: int = -1
     scans: bool = False
-    reserved: Mapping[TableStore, SpilledReservations] = {}
+    reserved: Mapping[StoredTable, SpilledReservations] = {}
 
 
 class Proof:
@@ -76,7 +76,7 @@ class Proof:
     def __init__(self, database: "EngineState", check: Check, version: int) -> None:
         committed = {table: database.tables_by_id.get(table.definition.id) for table in check.tables}
         self._originals = [old for table, old in committed.items() if old is not None and old is not table]
-        self._journals = {table: table._new_journal() for table, old in committed.items() if old is table}
+        self._journals = {table: table.new_journal() for table, old in committed.items() if old is table}
         self._version, self._tolerates, self._is_void = version, check.tolerates, False
         self._definitions, self.reserved = self._present_definitions(), check.reserved
 
@@ -100,7 +100,7 @@ class Proof:
         self._is_void = True  # also after an error
         for table, journal in journals.items():
             former = {key: journal.former.pop(key) for key in list(islice(journal.former, most))}
-            is_valid = is_valid and journal.follows(table._followed())
+            is_valid = is_valid and journal.follows(table.followed())
             is_valid = is_valid and (not former or self._tolerates(writes, table, former))
         self._is_void = not is_valid
         if not is_valid:
@@ -151,13 +151,13 @@ class _Proofs:
 def check_ahead(
     database: "EngineState",
     links: ForeignKeyGraph,
-    written: Mapping[TableStore, Writes],
+    written: Mapping[StoredTable, Writes],
     known: Known,
     rehearsal: Rehearsal,
 ) -> Callable[[], bool]:
     """Prove what can be proven of the spilled writes among `written`. Return `_Proofs.catch_up`."""
     proofs = _Proofs(database, known.version)
-    reserved: dict[TableStore, SpilledReservations] = {}
+    reserved: dict[StoredTable, SpilledReservations] = {}
     for store, writes in written.items():
         if type(writes) is SpilledWrites:
             subject, checks = f"checking rows of table {store.name}", []
@@ -175,7 +175,7 @@ def check_ahead(
     return proofs.catch_up
 
 
-def _conflict_check(store: TableStore, snapshot: int) -> Check:
+def _conflict_check(store: StoredTable, snapshot: int) -> Check:
     """No commit after `snapshot` has changed a written key."""
     return Check(
         snapshot,
@@ -186,7 +186,7 @@ def _conflict_check(store: TableStore, snapshot: int) -> Check:
     )
 
 
-def _index_check(store: TableStore, index: Index, writes: SpilledWrites, passed_at: int) -> Check:
+def _index_check(store: StoredTable, index: Index, writes: SpilledWrites, passed_at: int) -> Check:
     """The writes fit a unique index, an exclusion constraint or the expressions of an index."""
 
     def accepts(batch: Writes) -> bool:
@@ -199,7 +199,7 @@ def _index_check(store: TableStore, index: Index, writes: SpilledWrites, passed_
     return Check(index.name, (store,), accepts, partial(_keeps_apart, index), passed_at)
 
 
-def _keeps_apart(index: Index, writes: SpilledWrites, table: TableStore, former: Writes) -> bool:
+def _keeps_apart(index: Index, writes: SpilledWrites, table: StoredTable, former: Writes) -> bool:
     values = map(index.value_of, filter(None, map(table.newest, former)))
     if isinstance(index, ExclusionIndex):
         return not any(any(writes.conflicting(index, value)) for value in values)
@@ -207,7 +207,7 @@ def _keeps_apart(index: Index, writes: SpilledWrites, table: TableStore, former:
 
 
 def _reference_checks(
-    links: ForeignKeyGraph, store: TableStore, written: Mapping[TableStore, Writes], waivers: Waivers, passed_at: int
+    links: ForeignKeyGraph, store: StoredTable, written: Mapping[StoredTable, Writes], waivers: Waivers, passed_at: int
 ) -> Iterator[Check]:
     """The spilled writes to `store` keep the foreign keys from it and to it."""
     writes = written[store]
@@ -220,10 +220,10 @@ def _reference_checks(
 
 def _reservation_checks(
     links: ForeignKeyGraph,
-    store: TableStore,
-    written: Mapping[TableStore, Writes],
+    store: StoredTable,
+    written: Mapping[StoredTable, Writes],
     waivers: Waivers,
-    reserved: dict[TableStore, SpilledReservations],
+    reserved: dict[StoredTable, SpilledReservations],
 ) -> Iterator[Check]:
     """`reserved` has the unique values of the spilled writes to `store`, and the rows that they reference."""
     writes, references = written[store], links.outgoing.get(store, ())
@@ -245,7 +245,7 @@ def _reservation_checks(
         )
 
 
-def reserved_ahead(store: TableStore, writes: Writes) -> Mapping[TableStore, SpilledReservations]:
+def reserved_ahead(store: StoredTable, writes: Writes) -> Mapping[StoredTable, SpilledReservations]:
     """Return by table the reservations that were collected for some writes, if they are still right."""
     if type(writes) is SpilledWrites and isinstance(proof := writes.proofs.get(store), Proof) and proof.holds(writes):
         return proof.reserved
@@ -255,20 +255,20 @@ def reserved_ahead(store: TableStore, writes: Writes) -> Mapping[TableStore, Spi
 class _Side:
     """A foreign key, seen from the writes to one of its tables. `referenced` receives the values that they reference."""
 
-    def __init__(self, reference: Reference, store: TableStore, referenced: SpilledMap) -> None:
+    def __init__(self, reference: Reference, store: StoredTable, referenced: SpilledMap) -> None:
         self._reference, self._referenced, self._store = reference, referenced, store
         self._has_children = reference.child is store and reference.whole is None
         self._knows_values = False
         is_indexed = reference.children or reference.by_prefix or reference.by_part
         self.scans = reference.parent is store and not is_indexed and reference.child.is_on_disk
 
-    def accepts(self, written: Mapping[TableStore, Writes], waivers: Waivers, batch: Writes) -> bool:
+    def accepts(self, written: Mapping[StoredTable, Writes], waivers: Waivers, batch: Writes) -> bool:
         reference, self._knows_values = self._reference, True
         if self._has_children:
             self._referenced.update(dict.fromkeys(map(reference.child_value, filter(None, batch.values()))).items())
         return violation_of(reference, written, waivers.get(reference.name, ()), (self._store, batch)) is None
 
-    def tolerates(self, writes: SpilledWrites, table: TableStore, former: Writes) -> bool:
+    def tolerates(self, writes: SpilledWrites, table: StoredTable, former: Writes) -> bool:
         reference = self._reference
         if self._has_children and self.scans:  # `accepts` may have seen a parent that no journal shows.
             return False
@@ -276,7 +276,7 @@ class _Side:
             return False
         return not (reference.parent is self._store and table is reference.child and self._has_orphan(writes, former))
 
-    def _has_lost_parent(self, table: TableStore, former: Writes) -> bool:
+    def _has_lost_parent(self, table: StoredTable, former: Writes) -> bool:
         reference = self._reference
         read = (reference if table is reference.parent else reference.to_leaf(table)).parent_value
         pairs = ((old, table.newest(key)) for key, old in former.items())

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from itertools import islice
 from typing import Final
 
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.version_vectors import DotRun, Dots, KeyDots, covers
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.dots.version_vectors import DotRun, Dots, KeyDots, covers
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.types.codec import unpack_tuples
 

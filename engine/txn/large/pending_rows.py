@@ -5,9 +5,9 @@ from itertools import chain, islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.disk.record_file import RecordFile
-from exdbsql.engine.mvcc.gc_tuning import untrack
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.gc_tuning import untrack
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.large.spilling import Measure, measure_of, must_spill, sampled_size, spill_table
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.preemption import give_way, preempted
@@ -84,7 +84,7 @@ def sized_batches(rows: Iterable[Row], measure: Measure) -> Iterator[tuple[list[
         count = min(BATCH_ROWS, BATCH_BYTES * len(batch) // (size + 1) + 1)
 
 
-def target_batches(txn: Transaction, store: TableStore, items: Iterable[Any]) -> Iterator[Iterable[Any]]:
+def target_batches(txn: Transaction, store: StoredTable, items: Iterable[Any]) -> Iterator[Iterable[Any]]:
     """Divide the items of a change into batches that write about `BATCH_BYTES`. No item is read before its turn."""
     if not txn._database.placement.allows_disk(store.definition):
         yield items
@@ -98,7 +98,7 @@ def target_batches(txn: Transaction, store: TableStore, items: Iterable[Any]) ->
         count = min(_MOST_ROWS, 1 + BATCH_BYTES * count // size if size > 0 else ONE_BATCH)
 
 
-def source_batches(txn: Transaction, store: TableStore, rows: Iterable[Row], reads: bool) -> Iterator[list[Row]]:
+def source_batches(txn: Transaction, store: StoredTable, rows: Iterable[Row], reads: bool) -> Iterator[list[Row]]:
     """Yield the source rows of an INSERT: as one batch, or in bounded ones if they must spill.
 
     A source that `reads` the database is exhausted first, so that neither the writes nor a wait can affect it.

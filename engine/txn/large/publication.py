@@ -3,8 +3,8 @@
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.placement.sizes import added_bytes
 from exdbsql.engine.txn.large.spilling import spill_table
 
@@ -31,14 +31,14 @@ def spill_for_commit(transaction: "Transaction") -> None:
                 total -= cost
 
 
-def _may_stage(database: "EngineState", store: TableStore, rows: int) -> bool:
+def _may_stage(database: "EngineState", store: StoredTable, rows: int) -> bool:
     """Certification aborts other commits if it cannot list keys: of functional indexes, and all below feature level 4."""
     if database.in_cluster and any(index.is_constraint for index in store.functional_indexes):
         return False
     return database.has_level_4() and (store.is_committed or store.count() < _COPIED_PER_WRITTEN * rows)
 
 
-def must_move(database: "EngineState", store: TableStore, writes: SpilledWrites) -> bool:
+def must_move(database: "EngineState", store: StoredTable, writes: SpilledWrites) -> bool:
     """Whether a table must move to disk before it takes the writes."""
     return not store.is_on_disk and database.placement.wants_disk(store.definition, added_bytes(store, writes))
 

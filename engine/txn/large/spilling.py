@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Final
 from weakref import WeakKeyDictionary
 
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.memory import COLUMN_BYTES, ROW_BYTES, rows_size_function
-from exdbsql.engine.mvcc.overlay import Overlay
-from exdbsql.engine.mvcc.storage import Writes
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.row_sizes import COLUMN_BYTES, ROW_BYTES, rows_size_function
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.overlay import Overlay
+from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.model.table import Table
 
 if TYPE_CHECKING:
@@ -37,10 +37,10 @@ _EARLY_BYTES: Final = 8 << 20
 _SAMPLE_STEP: Final = 13
 
 Measure = Callable[[Iterable[Row]], int]
-_measures: Final[WeakKeyDictionary[TableStore, Measure]] = WeakKeyDictionary()
+_measures: Final[WeakKeyDictionary[StoredTable, Measure]] = WeakKeyDictionary()
 
 
-def measure_of(store: TableStore) -> Measure:
+def measure_of(store: StoredTable) -> Measure:
     """Return a function that estimates the bytes of rows, also without a memory limit."""
     if store.size_of is not None:
         return store.size_of_rows
@@ -53,7 +53,7 @@ def sampled_size(rows: list[Row], measure: Measure) -> int:
     return measure(sample) * len(rows) // len(sample) if rows else 0
 
 
-def replaced_bytes(store: TableStore, count: int) -> int:
+def replaced_bytes(store: StoredTable, count: int) -> int:
     """Estimate the old rows of a table on disk that a commit reads into memory, unless its writes are spilled."""
     if not store.is_on_disk:
         return 0
@@ -84,7 +84,7 @@ def must_spill(database: "EngineState", table: Table, size: int) -> bool:
     return size > placement.spill_bytes and (not has_grace or placement.wants_disk(table, size))
 
 
-def spill_table(txn: "Transaction", store: TableStore) -> None:
+def spill_table(txn: "Transaction", store: StoredTable) -> None:
     """Keep the writes to a table on disk from now on."""
     if store.definition.partition_key is not None:  # `review` finds the leaves that get the rows.
         return

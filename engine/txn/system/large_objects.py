@@ -8,8 +8,8 @@
 from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.row_locks import catch_up, lock_rows
 from exdbsql.engine.txn.transaction import Transaction
@@ -68,7 +68,7 @@ class LargeObjects:
         """The OID, the number and the bytes of each stored page."""
         return (row[1:] for rows in self._batches(self._pages, (self.database, oid), 0) for row in rows)
 
-    def _batches(self, store: TableStore, prefix: tuple[int, ...], first: int) -> Iterator[list[Row]]:
+    def _batches(self, store: StoredTable, prefix: tuple[int, ...], first: int) -> Iterator[list[Row]]:
         """The rows whose keys are `prefix` and a number from `first` on. The caller may write between batches."""
         while rows := list(self._txn.range(store, (*prefix, first), (*prefix, MAX_BYTES), limit=_BATCH_ROWS)):
             yield rows

@@ -8,8 +8,8 @@ wins, so any node may abort any ID at any time.
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from exdbsql.engine.mvcc.storage import NEWEST
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.storage import NEWEST
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction

@@ -7,10 +7,10 @@ A commit writes them together with its rows, so two commits conflict on a count 
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from exdbsql.engine.mvcc.batches import batches_of
-from exdbsql.engine.mvcc.storage import NEWEST
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.batches import batches_of
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.storage import NEWEST
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes, changes_of
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
@@ -21,28 +21,28 @@ from exdbsql.schema.types.codec import pack, unpack_tuples
 _SWEPT_AT_ONCE: Final = 500
 
 
-def can_count(database: EngineState, store: TableStore) -> bool:
+def can_count(database: EngineState, store: StoredTable) -> bool:
     """Whether a store is that of a committed, replicated table."""
     return store.kind is REPLICATED and database.tables_by_id.get(store.definition.id) is store
 
 
-def is_counted(database: EngineState, store: TableStore) -> bool:
+def is_counted(database: EngineState, store: StoredTable) -> bool:
     """Whether commits count the updates of a table."""
     is_listed = database.tables_by_id[COUNTED_TABLES.id].newest(store.definition.id) is not None
     return is_listed and can_count(database, store)
 
 
-def _key_types(store: TableStore) -> str:
+def _key_types(store: StoredTable) -> str:
     """The types of the primary key. They are part of a count's key, so that DDL on them makes the count stale."""
     return ",".join(store.definition.columns[at].type.name for at in store.definition.key_positions)
 
 
-def _count_key(store: TableStore, key: Key, row: Row) -> Key:
+def _count_key(store: StoredTable, key: Key, row: Row) -> Key:
     """The key of a row's count. It uses the stored row, because equal keys such as 1 and 1.0 are packed differently."""
     return store.definition.id, pack([_key_types(store), key if store.key_of is None else store.key_of(row)])
 
 
-def update_count(transaction: Transaction, store: TableStore, key: Key, row: Row, *, is_written: bool) -> int:
+def update_count(transaction: Transaction, store: StoredTable, key: Key, row: Row, *, is_written: bool) -> int:
     """The count of a row that a transaction reads. That of a row that it has written is the count after its commit."""
     newer = transaction.newer_rows or ()
     snapshot = NEWEST if (store, key) in newer or (store, None) in newer else transaction.snapshot

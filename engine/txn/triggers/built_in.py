@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.large.backlog import Backlog, room_for
 from exdbsql.engine.txn.routine_host import TriggerFunction
 from exdbsql.engine.txn.triggers.relations import CompiledTrigger

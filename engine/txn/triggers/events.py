@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.large.backlog import Backlog
 from exdbsql.engine.txn.routine_host import TriggerFunction
 from exdbsql.engine.txn.triggers import deferred
@@ -72,7 +72,7 @@ class Events(NamedTuple):
 
     triggers: EventTriggers
     transition: Transition
-    store: TableStore | None
+    store: StoredTable | None
     rows: list[RowEvent]
 
 

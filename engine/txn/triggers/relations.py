@@ -5,7 +5,7 @@ from dataclasses import field
 from functools import cached_property
 from typing import TYPE_CHECKING, Final, get_args
 
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
 from exdbsql.engine.txn.triggers.built_in import built_in_function
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass

@@ -8,8 +8,8 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.txn.constraints import partition_violation
 from exdbsql.engine.txn.foreign_keys import Reference
@@ -35,7 +35,7 @@ _MOST_SCANS: Final = 16
 """Without an index on the referencing columns, more rows than this are handled together."""
 
 
-def run_after(statement: "Statement", events: Events, store: TableStore) -> None:
+def run_after(statement: "Statement", events: Events, store: StoredTable) -> None:
     """Enforce the foreign keys for the events of a table, and fire their triggers."""
     txn, triggers, rows = statement.txn, events.triggers, events.rows
     links = txn.links
@@ -85,7 +85,7 @@ def _may_go_singly(incoming: Sequence[Reference], rows: Sequence[RowEvent]) -> b
     return True
 
 
-def awaits_later_rows(txn: Transaction, events: Events, unplaced: Collection[TableStore]) -> bool:
+def awaits_later_rows(txn: Transaction, events: Events, unplaced: Collection[StoredTable]) -> bool:
     """Whether an updated row has taken a referenced value that a later row must free. See `_may_go_singly`."""
     store = events.store
     for reference in txn.links.incoming.get(store, ()) if store and events.triggers.event == "UPDATE" else ():
@@ -143,7 +143,7 @@ def _act(statement: "Statement", reference: Reference, gone: Gone, *, deletes: b
             statement.checks.append((check_children, reference, gone))
 
 
-def _other_owner(txn: Transaction, store: TableStore, *, runs_code: bool) -> str | None:
+def _other_owner(txn: Transaction, store: StoredTable, *, runs_code: bool) -> str | None:
     """The table's owner, if the action evaluates defaults, checks or triggers that must not run as the current role."""
     if txn.given_values.settings is None or not (runs_code or txn.row_rules(store).checks_use_session):
         return None
@@ -181,7 +181,7 @@ def _change_children(
         txn.trigger_depth -= 1
 
 
-def _batches(statement: "Statement", store: TableStore, children: Iterable[Child]) -> Iterator[list[Child]]:
+def _batches(statement: "Statement", store: StoredTable, children: Iterable[Child]) -> Iterator[list[Child]]:
     for batch in pending_rows.target_batches(statement.txn, store, children):
         yield [*batch]
         if statement.txn.has_spilled:
@@ -240,7 +240,7 @@ def _change_leaves(
         txn.trigger_depth -= 1
 
 
-def _accepted_in_partition(store: TableStore, fits: Callable[[Row], bool], row: Row, txn: Transaction) -> Row:
+def _accepted_in_partition(store: StoredTable, fits: Callable[[Row], bool], row: Row, txn: Transaction) -> Row:
     if not fits(row):
         partition_violation(store.name)
     return txn.row_rules(store).accepted(row, txn)

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import filterfalse, starmap
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.exclusions import seen_conflict
 from exdbsql.engine.txn.lock_needs import NewValues, new_values, rows_of, value_lock
@@ -22,7 +22,7 @@ FEW_ROWS: Final = 8
 
 
 def find_conflict(
-    txn: Transaction, store: TableStore, arbiters: tuple[str, ...], row: Row
+    txn: Transaction, store: StoredTable, arbiters: tuple[str, ...], row: Row
 ) -> tuple[Key, Row] | tuple[None, None]:
     """The visible row that conflicts with a proposed one, with its key."""
     if (store.name, arbiters) not in txn.arbiters:  # A concurrent insert of the value is then a retryable conflict.
@@ -43,7 +43,7 @@ def find_conflict(
     return None, None
 
 
-def find_conflicts(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[Row]) -> list[Any]:
+def find_conflicts(txn: Transaction, store: StoredTable, arbiters: tuple[str, ...], rows: Sequence[Row]) -> list[Any]:
     """The result of `find_conflict` for each row."""
     if store.exclusions:
         return [find_conflict(txn, store, arbiters, row) for row in rows if not preempted or give_way()]
@@ -58,7 +58,7 @@ def find_conflicts(txn: Transaction, store: TableStore, arbiters: tuple[str, ...
     return [found.get(at, (None, None)) for at in range(len(rows))]
 
 
-def arbiter_indexes(store: TableStore, arbiters: tuple[str, ...]) -> list[Index]:
+def arbiter_indexes(store: StoredTable, arbiters: tuple[str, ...]) -> list[Index]:
     """The indexes that `find_conflict` consults."""
     indexes = store.primary, *store.unique_indexes, *store.exclusions
     return [index for index in indexes if index is not None and (not arbiters or index.name in arbiters)]
@@ -78,7 +78,7 @@ def independent_rows(indexes: Sequence[Index], rows: Iterable[Row]) -> Iterator[
 
 
 def lock_proposed(
-    txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[Row], mode: int
+    txn: Transaction, store: StoredTable, arbiters: tuple[str, ...], rows: Sequence[Row], mode: int
 ) -> Iterator[Row]:
     """Yield each row once its conflicting row is locked in `mode`, or else its own keys.
 
@@ -96,7 +96,7 @@ def lock_proposed(
             size = max(len(batch) // 4, 1)
 
 
-def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[Row], mode: int) -> bool:
+def _try_lock(txn: Transaction, store: StoredTable, arbiters: tuple[str, ...], rows: Sequence[Row], mode: int) -> bool:
     """Return False if a lock is busy, or if the snapshot had to move so that the search must be repeated."""
     existing: list[Key] = []
     new: list[Row] = []
@@ -130,7 +130,7 @@ def _try_lock(txn: Transaction, store: TableStore, arbiters: tuple[str, ...], ro
 
 
 def _new_keys(
-    txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: list[Row]
+    txn: Transaction, store: StoredTable, arbiters: tuple[str, ...], rows: list[Row]
 ) -> tuple[list[Key], NewValues]:
     """The free primary keys of rows, and their values under the immediate constraints."""
     keys = [] if store.key_of is None else [*map(store.key_of, rows)]
@@ -141,7 +141,7 @@ def _new_keys(
 
 
 def _taken_since_snapshot(
-    txn: Transaction, store: TableStore, arbiters: tuple[str, ...], keys: list[Key], values: NewValues
+    txn: Transaction, store: StoredTable, arbiters: tuple[str, ...], keys: list[Key], values: NewValues
 ) -> list[Key]:
     """The rows that have got one of the keys or values of the arbiters since the snapshot."""
     taken = []

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
 from typing import TYPE_CHECKING, NamedTuple, NoReturn, TypeVar
 
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.partitions.bounds import admits
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree, tree_of
 from exdbsql.engine.txn.constraints import partition_violation

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from itertools import filterfalse
 
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.deferral import named_constraints
 from exdbsql.engine.txn.foreign_key_checks import left_behind, orphaned_values
@@ -32,7 +32,7 @@ Gone = dict[Value, Row | None]
 Child = tuple[Value, Key, Row]
 
 
-def check_references(txn: Transaction, store: TableStore, changed: Changed) -> None:
+def check_references(txn: Transaction, store: StoredTable, changed: Changed) -> None:
     """Check and lock the references that written rows did not have before."""
     for reference in txn.links.outgoing.get(store, ()) if changed else ():
         read, own = reference.child_value, txn.by_table[store].writes
@@ -145,7 +145,7 @@ def check_all(txn: Transaction, references: Iterable[Reference]) -> None:
                 check_new_orphans(txn, reference, former)
 
 
-def _references_before_copy(txn: Transaction, store: TableStore) -> Sequence[Reference] | None:
+def _references_before_copy(txn: Transaction, store: StoredTable) -> Sequence[Reference] | None:
     """If DDL has copied a table, the foreign keys to its original. The copy lacks the rows that were replaced before."""
     table_id = store.definition.id
     if store.definition.is_temporary:
@@ -196,7 +196,7 @@ def set_constraints(txn: Transaction, names: Sequence[str] | None, *, deferred: 
 
 
 def _copies_in_partitions(
-    txn: Transaction, references: list[Reference], keys: list[tuple[TableStore, UniqueKey]]
+    txn: Transaction, references: list[Reference], keys: list[tuple[StoredTable, UniqueKey]]
 ) -> list[str]:
     originals = [(one.child.definition, one.key.name, "foreign key") for one in references]
     originals += [(store.definition, key.name, "index") for store, key in keys]

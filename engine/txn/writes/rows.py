@@ -12,11 +12,11 @@ from functools import partial
 from itertools import filterfalse
 from typing import Any
 
-from exdbsql.engine.mvcc.exclusion_index import ExclusionIndex
-from exdbsql.engine.mvcc.gc_tuning import BULK
-from exdbsql.engine.mvcc.index import Index
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.gc_tuning import BULK
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.lock_needs import (
     holders,
@@ -38,7 +38,7 @@ Changed = dict[Key, Row | None]
 """The keys that a statement has written, each with the row that it has replaced, or None."""
 
 
-def insert_rows(txn: Transaction, store: TableStore, rows: Sequence[Row]) -> Changed:
+def insert_rows(txn: Transaction, store: StoredTable, rows: Sequence[Row]) -> Changed:
     """Write new rows. `check_keys` must follow. Raises 23505 if a primary key is taken."""
     if txn.newer_rows:
         catch_up(txn)
@@ -70,12 +70,12 @@ def insert_rows(txn: Transaction, store: TableStore, rows: Sequence[Row]) -> Cha
     return keys
 
 
-def _has_rows(txn: Transaction, store: TableStore, row_ids: range) -> bool:
+def _has_rows(txn: Transaction, store: StoredTable, row_ids: range) -> bool:
     """No result depends on this read, so a SERIALIZABLE transaction does not record it."""
     return Reads.get_each(txn, store, row_ids).count(None) < len(row_ids)
 
 
-def _await_free_keys(txn: Transaction, store: TableStore, keys: list[Key]) -> None:
+def _await_free_keys(txn: Transaction, store: StoredTable, keys: list[Key]) -> None:
     assert store.primary is not None
     seen: set[Key] = set()
     for key in keys:
@@ -90,12 +90,12 @@ def _await_free_keys(txn: Transaction, store: TableStore, keys: list[Key]) -> No
             raise constraints.unique_violation(store, store.primary, key)
 
 
-def _has_changed(txn: Transaction, store: TableStore, keys: list[Key]) -> bool:
+def _has_changed(txn: Transaction, store: StoredTable, keys: list[Key]) -> bool:
     """Wait for an open change of rows that cause a violation. Return whether the check must look again."""
     return txn.takes_locks and bool(lock_rows(txn, store, keys, PROBE, txn.snapshot)) and catch_up(txn)
 
 
-def check_keys(txn: Transaction, store: TableStore, changed: Changed) -> None:
+def check_keys(txn: Transaction, store: StoredTable, changed: Changed) -> None:
     """Check and lock the new unique values of written rows.
 
     Raises:
@@ -144,7 +144,7 @@ def _lock_values(
         txn.locker.lock_soon([*needs, value_lock(index, new)], partial(_verify_values, txn, index, new))
 
 
-def _verify_keys(txn: Transaction, store: TableStore, keys: Collection[Key]) -> None:
+def _verify_keys(txn: Transaction, store: StoredTable, keys: Collection[Key]) -> None:
     """After a grant, raise an error if a commit since the snapshot has taken one of the primary keys."""
     for key in store.changed_keys(txn.snapshot, keys) if store.changed_at > txn.snapshot else ():
         if store.primary is not None and store.newest(key) is not None:

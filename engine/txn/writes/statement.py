@@ -14,9 +14,9 @@ from functools import partial
 from itertools import repeat
 from typing import Any, NamedTuple, Self
 
-from exdbsql.engine.mvcc.keys import same
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.keys import same
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.large.backlog import Backlog, Keys, Part, bounded_keys, room_for
 from exdbsql.engine.txn.lock_needs import rows_of
@@ -75,7 +75,7 @@ class Statement:
     _unspilled = 0
     _latest: Sequence[RowEvent] = ()
     _keeps_events = False
-    moved: dict[tuple[TableStore, Key], Row] | None = None
+    moved: dict[tuple[StoredTable, Key], Row] | None = None
 
     def __init__(
         self, txn: Transaction, relations: Mapping[str, RelationTriggers] | None = None, names: tuple[str, ...] = ()
@@ -83,12 +83,12 @@ class Statement:
         self.txn = txn
         self.fires_triggers = relations is not None
         self.checks: list[tuple[Callable[[Transaction, Any, Changed], None], Any, Changed]] = []
-        self.rewritten: dict[TableStore, Keys] = {}
+        self.rewritten: dict[StoredTable, Keys] = {}
         self._relations, self._names = relations or {}, names
         self._transitions: dict[tuple[str, Event], Transition] = {}
         self._queue: deque[Events] = deque()
-        self._unchecked: dict[TableStore, Changed] = {}
-        self._unplaced: list[tuple[TableStore, Sequence[tuple[Any, Key | None]]]] = []
+        self._unchecked: dict[StoredTable, Changed] = {}
+        self._unplaced: list[tuple[StoredTable, Sequence[tuple[Any, Key | None]]]] = []
         self._changed: Keys | None = set() if len(names) > 1 else None
 
     def __enter__(self) -> Self:
@@ -102,16 +102,16 @@ class Statement:
 
     # Statement triggers
 
-    def has_triggers(self, store: TableStore) -> bool:
+    def has_triggers(self, store: StoredTable) -> bool:
         """Whether a referential action on a table may fire triggers."""
         return store.name in self._relations
 
-    def triggers_of(self, store: TableStore, event: Event, columns: tuple[str, ...]) -> EventTriggers:
+    def triggers_of(self, store: StoredTable, event: Event, columns: tuple[str, ...]) -> EventTriggers:
         """The triggers that a referential action fires."""
         relation = self._relations.get(store.name)
         return NO_TRIGGERS[event] if relation is None else self.select(Target(relation, (), columns), event)
 
-    def triggers_of_leaf(self, store: TableStore, event: Event, columns: tuple[str, ...]) -> EventTriggers:
+    def triggers_of_leaf(self, store: StoredTable, event: Event, columns: tuple[str, ...]) -> EventTriggers:
         """The row triggers that a change of a partitioned table fires in a leaf."""
         if store.name not in self._relations:
             return NO_TRIGGERS[event]
@@ -159,7 +159,7 @@ class Statement:
     # Single rows, for a statement whose routines or other parts can change them meanwhile
 
     def before_row(
-        self, triggers: EventTriggers, store: TableStore | None, key: Key, old: Row | None, new: Row | None
+        self, triggers: EventTriggers, store: StoredTable | None, key: Key, old: Row | None, new: Row | None
     ) -> Row | None:
         """Fire the BEFORE or INSTEAD OF triggers. Return the row to write or delete, or None to skip it."""
         txn = self.txn
@@ -181,21 +181,21 @@ class Statement:
                 new = new and row
         return old if new is None else new
 
-    def write_row(self, triggers: EventTriggers, store: TableStore, key: Key, old: Row, new: Row | None) -> None:
+    def write_row(self, triggers: EventTriggers, store: StoredTable, key: Key, old: Row, new: Row | None) -> None:
         """Replace or delete a row that has passed `before_row`."""
         self._check_unchanged(store, key, old, "deleted" if new is None else "updated")
         if self._changed is not None:
             self._changed.add((store.definition.id, key))
         self.change(triggers, store, {key: new}, {key: old})
 
-    def _may_be_copy(self, store: TableStore, key: Key, current: Row | None) -> bool:
+    def _may_be_copy(self, store: StoredTable, key: Key, current: Row | None) -> bool:
         """Reads copy spilled rows, those of a table without a key, and those that pass through a temporary file."""
         txn, start = self.txn, self.txn.statement_start
         if store.key_of is None or txn.by_table[store].is_spilled:
             return True
         return start is not None and start.copy(txn, (store.name,)).get(store, key) is current
 
-    def _check_unchanged(self, store: TableStore, key: Key, old: Row, verb: str) -> None:
+    def _check_unchanged(self, store: StoredTable, key: Key, old: Row, verb: str) -> None:
         """A routine may have changed the row, or moved the snapshot past another transaction's change of it."""
         txn = self.txn
         if txn.newer_rows:
@@ -214,7 +214,7 @@ class Statement:
 
     # Writes
 
-    def insert(self, triggers: EventTriggers, store: TableStore, rows: Sequence[Row]) -> Changed:
+    def insert(self, triggers: EventTriggers, store: StoredTable, rows: Sequence[Row]) -> Changed:
         """Insert rows, and return their keys."""
         keys = insert_rows(self.txn, store, rows)
         if store.checked_indexes:
@@ -223,7 +223,7 @@ class Statement:
         self._unspilled += len(rows)
         return keys
 
-    def change(self, triggers: EventTriggers, store: TableStore, writes: dict[Key, Row | None], olds: Changed) -> None:
+    def change(self, triggers: EventTriggers, store: StoredTable, writes: dict[Key, Row | None], olds: Changed) -> None:
         """Replace or delete the locked rows `olds`. The transaction takes ownership of the dictionary."""
         txn, keys, rows = self.txn, [*writes], [*writes.values()]
         new_keys, moved = keys, []
@@ -250,14 +250,14 @@ class Statement:
         self._queue_rows(triggers, store, zip(new_keys, olds.values(), rows, repeat(None)))
         self._unspilled += len(rows)
 
-    def _place(self, store: TableStore, moved: Sequence[tuple[Row, Key | None]]) -> None:
+    def _place(self, store: StoredTable, moved: Sequence[tuple[Row, Key | None]]) -> None:
         """Write updated rows, which come with their origins, under their new primary keys."""
         rows, origins = zip(*moved, strict=True)
         keys = insert_rows(self.txn, store, rows)
         self.txn.replace_origins(store, dict(zip(keys, origins, strict=True)))
         self._unchecked.setdefault(store, {}).update(keys)
 
-    def _queue_rows(self, triggers: EventTriggers, store: TableStore, events: Iterable[RowEvent]) -> None:
+    def _queue_rows(self, triggers: EventTriggers, store: StoredTable, events: Iterable[RowEvent]) -> None:
         transition, last = self._transitions.get(triggers.key, _NO_TRANSITION), self._open
         if triggers.has_after_conditions:
             events = [(key, old, new, applying(self.txn, triggers.after_row, old, new)) for key, old, new, _ in events]
@@ -283,7 +283,7 @@ class Statement:
             transition.old_rows += () if old is None else (old,)
             transition.new_rows += () if new is None else (new,)
 
-    def note_move(self, store: TableStore, key: Key, new: Row) -> None:
+    def note_move(self, store: StoredTable, key: Key, new: Row) -> None:
         """Add a row to `moved`."""
         if self.moved is None:
             self.moved = {}

@@ -23,8 +23,8 @@ from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
-from exdbsql.engine.mvcc.memory import refuse_for_lack_of_memory, refuse_growth, rows_size_function
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.row_sizes import refuse_for_lack_of_memory, refuse_growth, rows_size_function
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.batches import Batch
 from exdbsql.engine.query.binder.changes.triggers import view_as_table
 from exdbsql.engine.query.binder.queries.view_rules import has_instead_of

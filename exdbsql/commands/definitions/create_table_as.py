@@ -13,8 +13,8 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.commands.syntax.control import CreateTableAs
 from exdbsql.engine.ddl.padded_columns import stores_padding
-from exdbsql.engine.mvcc.memory import rows_size_function
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.row_sizes import rows_size_function
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.codegen.function import in_numeric_context
 from exdbsql.engine.query.functions.conversions import unpadded_rows
 from exdbsql.engine.query.functions.output_forms import has_output_form, with_names_of_oids

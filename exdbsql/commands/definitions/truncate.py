@@ -9,7 +9,7 @@ from functools import partial
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.syntax.control import Truncate
 from exdbsql.engine.ddl.truncation import delete_each_row, replace_by_empty, replaceable
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.definitions.utility_triggers import statement_triggers
 from exdbsql.engine.txn.constraints import changed_source_conflict
 from exdbsql.engine.txn.transaction import Transaction
@@ -35,7 +35,7 @@ def truncate(session: CommandSession, database: CommandDatabase, statement: Trun
         ConflictError: another transaction has altered one of them since the snapshot.
     """
     tables = session.tables
-    stores: dict[TableStore, None] = {}
+    stores: dict[StoredTable, None] = {}
     for name, only in zip(statement.tables, statement.only, strict=True):
         store = tables.get(name)
         if store is None and name not in session.dictionary.relation_names():
@@ -84,7 +84,7 @@ def _empty(session: CommandSession, statement: Truncate, names: list[str], trans
     session.coordination.run_ddl(transaction, delete_rows, "TRUNCATE")
 
 
-def _remove_rows(session: CommandSession, transaction: Transaction, stores: list[TableStore]) -> None:
+def _remove_rows(session: CommandSession, transaction: Transaction, stores: list[StoredTable]) -> None:
     replaced = replaceable(session.engine, transaction, stores)
     for store in stores:
         if store not in replaced:
@@ -94,7 +94,7 @@ def _remove_rows(session: CommandSession, transaction: Transaction, stores: list
         session.block.definitions_changed()  # An AFTER trigger must see the new tables.
 
 
-def _add_referring(stores: dict[TableStore, None], session: CommandSession, *, cascade: bool) -> None:
+def _add_referring(stores: dict[StoredTable, None], session: CommandSession, *, cascade: bool) -> None:
     waiting = list(stores)
     while waiting:
         parent = waiting.pop()

@@ -8,7 +8,7 @@ from functools import lru_cache, partial
 from operator import call
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.generated_code import define_cached, indented
+from exdbsql.engine.mvcc.base.generated_code import define_cached, indented
 from exdbsql.engine.query.prepare import Bound
 from exdbsql.engine.query.semantics.parameters import Converter, bind_values
 from exdbsql.schema.errors import Error

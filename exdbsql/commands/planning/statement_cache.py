@@ -21,8 +21,8 @@ from exdbsql.commands.syntax.control import AccessText, Control, Release, Rollba
 from exdbsql.commands.syntax.select_into import read_select_into
 from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text
-from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.generated_code import define
+from exdbsql.engine.mvcc.base.generated_code import define
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.query.definitions.name_literals import with_name_casts

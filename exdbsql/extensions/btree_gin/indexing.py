@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
 from exdbsql.extensions.btree_gin import INDEXED_TYPES
 from exdbsql.schema.types.registry import TYPES
 

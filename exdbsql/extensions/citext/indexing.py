@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
 
 OPERATOR_CLASSES: Final = (
     *(OperatorClass("citext_ops", method, "citext", is_default=True) for method in ("btree", "hash")),

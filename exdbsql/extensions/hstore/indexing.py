@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
-from exdbsql.engine.mvcc.operator_classes import OperatorClass, Search, Term, all_of, any_of
+from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass, Search, Term, all_of, any_of
 from exdbsql.schema.values.array import Array
 
 

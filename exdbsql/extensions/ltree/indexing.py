@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from itertools import accumulate, takewhile
 from typing import Final
 
-from exdbsql.engine.mvcc.operator_classes import OperatorClass, Prefix, Search, Term, all_of, any_of
+from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass, Prefix, Search, Term, all_of, any_of
 from exdbsql.extensions.ltree import lquery, ltxtquery
 from exdbsql.extensions.ltree.lquery import Item, LabelPattern
 from exdbsql.extensions.ltree.value import Ltree

@@ -8,7 +8,7 @@ from collections.abc import Callable, Hashable
 from math import ceil, floor
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.operator_classes import AtLeast, OperatorClass, Search, Term, all_of, any_of
+from exdbsql.engine.mvcc.indexing.operator_classes import AtLeast, OperatorClass, Search, Term, all_of, any_of
 from exdbsql.engine.query.runtime.letter_case import lower_case
 from exdbsql.extensions.pg_trgm import STRICT_THRESHOLD, THRESHOLD, WORD_THRESHOLD
 from exdbsql.extensions.pg_trgm.trigrams import trigrams, windows

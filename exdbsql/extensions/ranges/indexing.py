@@ -6,7 +6,7 @@ from decimal import Decimal
 from math import inf, isnan
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.operator_classes import OperatorClass, Overlap, Search, Span, Term, all_of, any_of
+from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass, Overlap, Search, Span, Term, all_of, any_of
 from exdbsql.extensions.ranges.values import RANGES, Cut, Extent
 
 _EMPTY: Final = "empty"

@@ -2,7 +2,16 @@
 
 from typing import Final
 
-from exdbsql.engine.mvcc.operator_classes import AtLeast, OperatorClass, Prefix, Search, Term, all_of, any_of, exactly
+from exdbsql.engine.mvcc.indexing.operator_classes import (
+    AtLeast,
+    OperatorClass,
+    Prefix,
+    Search,
+    Term,
+    all_of,
+    any_of,
+    exactly,
+)
 from exdbsql.extensions.text_search.tsquery import AND, NOT, OR, Operand, TsQuery
 from exdbsql.extensions.text_search.tsvector import TsVector
 from exdbsql.schema.base.preemption import yielding

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.routine_host import TriggerCall, TriggerFunction
 from exdbsql.extensions.text_search.configurations import Configuration
 from exdbsql.extensions.text_search.documents import texts_to_tsvector

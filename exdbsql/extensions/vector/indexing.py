@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
-from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
 from exdbsql.extensions.vector.values import too_large
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError

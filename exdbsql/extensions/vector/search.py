@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.runtime.batch_forms import BatchForm, Request
 from exdbsql.extensions.vector.acceleration import numpy
 from exdbsql.extensions.vector.matrices import Block, Metric, shape_of

@@ -23,8 +23,8 @@ from queue import Empty
 from typing import Final
 
 from exdbsql.common.cancellation import Cancellation, StatementCancelled, executing
-from exdbsql.engine.mvcc.atomic import copy_of
-from exdbsql.engine.mvcc.memory import MAKING_ROOM
+from exdbsql.engine.mvcc.base.atomic import copy_of
+from exdbsql.engine.mvcc.base.row_sizes import MAKING_ROOM
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.preemption import unpatched

@@ -22,7 +22,7 @@ from exdbsql.cluster.locks.table import LockRequest, Space
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.notifications import Notification
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.system.update_counts import can_count, is_counted
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
@@ -121,7 +121,7 @@ class SessionCoordination(SessionLocks):
             self.require_quorum()
             self._running.shielded(self.database.require_level, SYSTEM_ROWS, "a large object")
 
-    def counts_updates(self, store: TableStore) -> bool:
+    def counts_updates(self, store: StoredTable) -> bool:
         """Begin the update counts of a table if that is possible. Return whether this node's commits write them."""
         keeper = self.database.system_keeper
         if can_count(self._engine, store) and not is_counted(self._engine, store):
@@ -152,7 +152,7 @@ class SessionCoordination(SessionLocks):
 
     # Locks
 
-    def lock_table(self, store: TableStore, mode: int, waits: bool) -> bool:
+    def lock_table(self, store: StoredTable, mode: int, waits: bool) -> bool:
         """Lock a table until the transaction ends, or return False."""
         if mode == modes.ACCESS_SHARE_LOCK:  # a dump must work without a quorum
             with suppress(ClusterError):
@@ -172,7 +172,7 @@ class SessionCoordination(SessionLocks):
             for mode in sorted(set(mode_of.values()), reverse=True):
                 self.acquire(space, [key for key, one in mode_of.items() if one == mode], mode)
 
-    def _lock_tables(self, stores: list[TableStore], mode: int, waits: bool) -> bool:
+    def _lock_tables(self, stores: list[StoredTable], mode: int, waits: bool) -> bool:
         for wide in False, True:
             tables = [store.definition.id for store in stores if (store.kind is REPLICATED) is wide]
             if not self.acquire(modes.RELATIONS, tables, mode, cluster_wide=wide, waits=waits):
@@ -214,7 +214,7 @@ class SessionCoordination(SessionLocks):
         finally:
             self.while_waiting = None
 
-    def _lock_within(self, store: TableStore, mode: int, timeout_s: float) -> bool:
+    def _lock_within(self, store: StoredTable, mode: int, timeout_s: float) -> bool:
         setting, self.lock_timeout_s = self.lock_timeout_s, timeout_s
         try:
             return self._lock_tables([store], mode, True)

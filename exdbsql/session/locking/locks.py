@@ -18,9 +18,9 @@ from exdbsql.commands.configuration.setting_definitions import milliseconds
 from exdbsql.commands.configuration.settings import Settings
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.overlay import changed_among
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.overlay import changed_among
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.lock_needs import commit_needs, deferred_needs, rows_of
@@ -93,8 +93,8 @@ class SessionLocks(StatementLocks):
         self.checks_commit = False
         self.ordered: OrderedSequences | None = None
         self.guarded = manager.may_guard
-        self.selected: list[tuple[TableStore, Sequence[Key], int, int]] = []
-        self._shared: dict[tuple[TableStore, Key], Row | None] = {}
+        self.selected: list[tuple[StoredTable, Sequence[Key], int, int]] = []
+        self._shared: dict[tuple[StoredTable, Key], Row | None] = {}
         self._claimed: set[Claim] = set()
         self.losses: Losses | None = None
         self._has_lost = False
@@ -125,7 +125,7 @@ class SessionLocks(StatementLocks):
         while self.effects:
             self.effects.pop()()
 
-    def share(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
+    def share(self, transaction: Transaction, store: StoredTable, keys: Collection[Key]) -> None:
         """Require that selected rows stay unchanged until the commit."""
         own = transaction.by_table[store].writes if store in transaction.by_table else ()
         self.active = self.guarded = self.checks_commit = True
@@ -212,7 +212,7 @@ class SessionLocks(StatementLocks):
                 reads.setdefault(store, TableReads()).keys.add(key)
         return reads
 
-    def _replacement(self, store: TableStore) -> TableStore:
+    def _replacement(self, store: StoredTable) -> StoredTable:
         """The store that now has the same rows, or else `store`. ADD FOREIGN KEY does not wait for row locks."""
         new = self._engine.tables_by_id.get(store.definition.id, store)
         old, now = store.definition, new.definition

@@ -10,7 +10,7 @@ from time import monotonic
 from typing import Final
 
 from exdbsql.cluster.locks.table import ALL
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.transaction import Transaction
 
 ROW_LOSSES: Final = 2
@@ -39,13 +39,13 @@ class Losses:
     """
 
     def __init__(self) -> None:
-        self.rows: dict[TableStore, set[Hashable]] = {}
+        self.rows: dict[StoredTable, set[Hashable]] = {}
         self.lease_s = 0.0
         self._count = self._expired = 0
         self._is_due = False
         self._began_at = self._lost_at = monotonic()
 
-    def add(self, transaction: Transaction, contested: TableStore, *, is_guarded: bool) -> None:
+    def add(self, transaction: Transaction, contested: StoredTable, *, is_guarded: bool) -> None:
         """Record a conflict. `is_guarded` means that other transactions already queue for its rows."""
         self._lost_at = monotonic()
         duration_s = self._lost_at - self._began_at

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import ConflictError
 
@@ -38,7 +38,7 @@ class RecentClaims:
             while versions and (floor is None or len(versions) > MOST_ROWS or next(iter(versions.values())) <= floor):
                 _, self._forgotten_at = versions.popitem(last=False)
 
-    def any_after(self, snapshot: int, store: TableStore, keys: Iterable[Key]) -> bool:
+    def any_after(self, snapshot: int, store: StoredTable, keys: Iterable[Key]) -> bool:
         """Whether a commit that the snapshot lacks had claimed one of the rows. Raises ConflictError if unknown."""
         with self._lock:
             if snapshot < self._forgotten_at:

@@ -22,8 +22,8 @@ from exdbsql.cluster.locks.table import ALL, LockRequest
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.large.backlog import most_keys
 from exdbsql.engine.txn.lock_needs import rows_of
@@ -113,7 +113,7 @@ class StatementLocks(LockOwner):
         if count > self._most_keys:
             self._key_count += count
 
-    def _escalate(self, store: TableStore, space: Space, keys: Collection[Any], mode: int) -> bool:
+    def _escalate(self, store: StoredTable, space: Space, keys: Collection[Any], mode: int) -> bool:
         """Lock all keys of a space in the place of some, or return False. That for new keys still admits updates."""
         if (
             space[0] == modes.EXCLUSION
@@ -129,7 +129,7 @@ class StatementLocks(LockOwner):
             return False
         return self.lock(needs, escalates=False)
 
-    def _missing(self, store: TableStore, space: Space, keys: Collection[Any], mode: int) -> tuple[Any, ...]:
+    def _missing(self, store: StoredTable, space: Space, keys: Collection[Any], mode: int) -> tuple[Any, ...]:
         """The keys that no lock of the transaction covers."""
         held, missing = self._held, tuple(keys)
         if modes.RELATIONS in held and space[1] in self._held_keys(modes.RELATIONS, modes.ACCESS_EXCLUSIVE_LOCK):
@@ -139,7 +139,7 @@ class StatementLocks(LockOwner):
                 missing = tuple(filterfalse(locked.__contains__, missing))
         return missing
 
-    def _covers(self, store: TableStore, held: int, wanted: int) -> bool:
+    def _covers(self, store: StoredTable, held: int, wanted: int) -> bool:
         if wanted == KEY_SHARE:
             return held & _COVER_KEY_SHARE != 0
         is_stronger = wanted == modes.UPDATED and held & _COVER_UPDATED != 0
@@ -215,7 +215,7 @@ class StatementLocks(LockOwner):
         keys = {(space, mode): keys for space, keys, mode in needs}
         self._unlock_some(self.position - 1, lambda space, mode, key: key in keys.get((space, mode), ()))
 
-    def claim(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int) -> bool:
+    def claim(self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int) -> bool:
         """Lock all the rows without waiting, or return False and lock none. An optimistic session refuses changed rows."""
         if not transaction.is_shared(store):
             return True
@@ -235,20 +235,20 @@ class StatementLocks(LockOwner):
             return False
         return True
 
-    def _has_changed(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int) -> bool:
+    def _has_changed(self, transaction: Transaction, store: StoredTable, keys: Sequence[Key], mode: int) -> bool:
         snapshot, claims = transaction.snapshot, self.manager.recent_claims
         if store.kind is TableKind.DISTRIBUTED and claims.any_after(snapshot, store, keys):
             return True
         return store.dropped or bool(changed_rows(transaction, store, keys, mode, snapshot))
 
-    def _reserved(self, store: TableStore, keys: Sequence[Key]) -> list[Key]:
+    def _reserved(self, store: StoredTable, keys: Sequence[Key]) -> list[Key]:
         """The keys that an exchange or a pending commit is changing."""
         if not (store.reserved.keys or store.reserved.spilled):
             return []
         with self._engine.commit_lock:
             return [key for key in keys if store.reserved.key_taken(key, None)]
 
-    def await_reservations(self, store: TableStore, keys: Sequence[Key]) -> None:
+    def await_reservations(self, store: StoredTable, keys: Sequence[Key]) -> None:
         """Wait while an exchange or a pending commit is changing one of these node-local rows.
 
         Raises:
@@ -286,6 +286,6 @@ def _merged_needs(queue: list[_Queued]) -> list[Need]:
     return [(space, keys, mode) for (space, mode), keys in merged.items()]
 
 
-def _may_free_values(store: TableStore) -> bool:
+def _may_free_values(store: StoredTable) -> bool:
     """Whether an update that keeps all key columns can free a value. Checks wait for UPDATED, but not for FOR UPDATE."""
     return bool(store.exclusions) or any(index.is_computed for index in store.unique_indexes)

@@ -9,7 +9,7 @@ from types import MappingProxyType
 from typing import Any, Final
 
 from exdbsql.commands.planning.statement_cache import PlannedStatement
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.preemption import give_way, preempted

@@ -21,7 +21,7 @@ from exdbsql.commands.planning.statement_cache import read_refused
 from exdbsql.commands.result_rows import OnDemand, ResultRows
 from exdbsql.commands.syntax.control import CreateTableAs, Modes, parse_control
 from exdbsql.common.result import Answer
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.functions.output_forms import with_oids_of_names
 from exdbsql.engine.query.open_query import AHEAD_ROWS, OpenQuery
 from exdbsql.engine.query.runtime.spilling.work_area import work_area

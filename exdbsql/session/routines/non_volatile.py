@@ -3,7 +3,7 @@
 from copy import copy
 from typing import Any
 
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.session.routines.statements import NestedPlan

@@ -32,7 +32,7 @@ from exdbsql.commands.syntax.exchange_syntax import Evict, Exchange
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.ddl.table_locks import is_concurrent
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.functions.output_forms import with_oids_of_names
 from exdbsql.engine.query.prepared import ResultColumn, record_shape
 from exdbsql.engine.txn.routine_host import Columns, Variable

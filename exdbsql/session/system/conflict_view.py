@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 from datetime import timedelta
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.conflict_log import ResolvedConflict
-from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.conflict_log import ResolvedConflict
 from exdbsql.engine.query.library.json_values import embedded, node_of
 from exdbsql.schema.base.stored_names import schema_of, split_name
 from exdbsql.schema.errors import DataError

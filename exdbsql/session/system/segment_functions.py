@@ -9,7 +9,7 @@ from itertools import compress
 from typing import Any, Final
 
 from exdbsql.common.pages import pack_columns, unpack_page
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.binder.definitions import bound_check
 from exdbsql.engine.query.definitions.row_functions import condition_function
 from exdbsql.engine.query.ir.volatility import is_volatile
@@ -51,7 +51,7 @@ class SegmentFunctions:
             replication.wait_member()
         return replication
 
-    def _store(self, name: str, form: str | None = None) -> TableStore:
+    def _store(self, name: str, form: str | None = None) -> StoredTable:
         self._replication()
         names = Names(self._session.permanent_dictionary, self._session.path)
         stored = names.loosely(name, name.split(".", 1))
@@ -68,7 +68,7 @@ class SegmentFunctions:
             raise altered(stored)
         return store
 
-    def _ranges(self, store: TableStore) -> KeyRanges:
+    def _ranges(self, store: StoredTable) -> KeyRanges:
         return KeyRanges(self._database.engine, self._database.engine.exchange, store)
 
     def members(self) -> Iterator[dict[str, object]]:
@@ -153,5 +153,5 @@ class SegmentFunctions:
             yield {"vector": codec.pack([*dot, is_excluded]), "position": at, "key": key_text(store, wanted[at])}
 
 
-def _has_composite_key(store: TableStore) -> bool:
+def _has_composite_key(store: StoredTable) -> bool:
     return store.primary is not None and store.primary.width > 1

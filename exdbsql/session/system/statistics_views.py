@@ -9,7 +9,7 @@ from time import time
 from typing import Final
 
 from exdbsql.engine.log.counters import LogCounters
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
 from exdbsql.schema import sqlstate
@@ -145,10 +145,10 @@ class StatisticsViews:
         self._reset_tables([store for store in stores if oid_of.relation(store.name) == oid])
         return ""
 
-    def _stores_in(self, database: str) -> list[TableStore]:
+    def _stores_in(self, database: str) -> list[StoredTable]:
         return [store for name, store in self._database.engine.tables.items() if split_name(name)[0] == database]
 
-    def _reset_tables(self, stores: list[TableStore]) -> None:
+    def _reset_tables(self, stores: list[StoredTable]) -> None:
         for store in stores:
             self._database.engine.row_counts.retire(store)
             self._statistics.conflicts.pop(store.definition.id, None)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.temporary import execute_temporary, is_empty, names_to_drop, rows_to_forget
-from exdbsql.engine.mvcc.table import TableStore, footprint_of
+from exdbsql.engine.mvcc.tables.table import StoredTable, footprint_of
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.transaction import Transaction
@@ -60,7 +60,7 @@ class TemporaryTables:
         if catalog is not None:
             self._release(list(catalog.tables.values()), 0)
 
-    def _release(self, stores: list[TableStore], growth: int) -> None:
+    def _release(self, stores: list[StoredTable], growth: int) -> None:
         engine = self._engine
         with engine.commit_lock:
             for store in stores:
@@ -85,12 +85,12 @@ def _before_commit(transaction: Transaction) -> None:
         transaction.temporary = execute_temporary(transaction, temporary, statement)
 
 
-def _beside(some: PrivateCatalog | None, others: PrivateCatalog | None) -> list[TableStore]:
+def _beside(some: PrivateCatalog | None, others: PrivateCatalog | None) -> list[StoredTable]:
     """The tables of `some` that `others` lacks."""
     there = set() if others is None else set(others.tables.values())
     return [] if some is None else [store for store in some.tables.values() if store not in there]
 
 
-def _sizes(stores: Iterable[TableStore]) -> int:
+def _sizes(stores: Iterable[StoredTable]) -> int:
     """Rough bytes of committed rows, where they are counted."""
     return sum(store.size for store in stores)

@@ -12,12 +12,12 @@ import exdbsql.engine.query.prepare  # installs the compiler of index expression
 from exdbsql.engine.builds import pacing
 from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Completion, Rehearsal
 from exdbsql.engine.ddl.stores import indexes_for
-from exdbsql.engine.mvcc import disposal
+from exdbsql.engine.mvcc.base import disposal
 from exdbsql.engine.mvcc.builds import slices
 from exdbsql.engine.mvcc.builds.table_build import Conversion
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.operator_classes import Term
+from exdbsql.engine.mvcc.indexing.operator_classes import Term
 from exdbsql.engine.mvcc.places import new_table
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed
 from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl

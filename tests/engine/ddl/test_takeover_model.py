@@ -8,9 +8,9 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.ddl import truncation
-from exdbsql.engine.mvcc import converting_rows, table_scans
-from exdbsql.engine.mvcc.index import OUTSIDE
+from exdbsql.engine.mvcc.memory import converting_rows, table_scans
 from exdbsql.engine.mvcc.moves import is_settled
+from exdbsql.engine.mvcc.tables.index import OUTSIDE
 from exdbsql.engine.placement import settings
 
 INDEXES = ("(a)", "(a, s DESC)", "(lower(s)) WHERE a > 1", "USING gin (tags)")

@@ -8,7 +8,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.durability import table_reader
-from exdbsql.engine.mvcc import table_scans
+from exdbsql.engine.mvcc.memory import table_scans
 from exdbsql.schema.types.codec import unpack_tuples
 
 CHANGES = [

@@ -8,9 +8,9 @@ from rows_read import two_sizes
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc import table_scans
-from exdbsql.engine.mvcc.memory_store import MemoryStore
-from exdbsql.engine.mvcc.shortcuts import Shortcuts
+from exdbsql.engine.mvcc.memory import table_scans
+from exdbsql.engine.mvcc.memory.store import MemoryStore
+from exdbsql.engine.mvcc.tables.shortcuts import Shortcuts
 from exdbsql.engine.txn import table_scan
 from exdbsql.schema.model.dictionary import Dictionary
 

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 import exdbsql
-from exdbsql.engine.mvcc import conflict_log
+from exdbsql.engine.mvcc.dots import conflict_log
 from exdbsql.schema.base.shipment import RowFilter
 from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc.version_vectors import Dots, node_of
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, node_of
 from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError

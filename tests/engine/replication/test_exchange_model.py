@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import read
-from exdbsql.engine.mvcc.version_vectors import merged
+from exdbsql.engine.mvcc.dots.version_vectors import merged
 from exdbsql.engine.replication.resolution import KEEP_SOURCE, KEEP_TARGET
 from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl

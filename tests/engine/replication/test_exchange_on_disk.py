@@ -15,13 +15,12 @@ from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log import redo
-from exdbsql.engine.mvcc import memory_dots
-from exdbsql.engine.mvcc.disk import dot_space
-from exdbsql.engine.mvcc.disk.dot_space import DotSpace
-from exdbsql.engine.mvcc.disk.dots import DotsMove, move_dots
-from exdbsql.engine.mvcc.disk.staged_batch import StagedBatch
 from exdbsql.engine.mvcc.disk.store import DiskStore
-from exdbsql.engine.mvcc.version_vectors import Dots
+from exdbsql.engine.mvcc.dots import dot_space, memory_dots
+from exdbsql.engine.mvcc.dots.dot_moves import DotsMove, move_dots
+from exdbsql.engine.mvcc.dots.dot_space import DotSpace
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
+from exdbsql.engine.mvcc.staged_batch import StagedBatch
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication import installation, pieces
 from exdbsql.engine.replication.key_ranges import KeyRanges

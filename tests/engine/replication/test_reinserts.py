@@ -8,7 +8,7 @@ import pytest
 
 import exdbsql
 from exdbsql.commands.exchange_tables import ExchangeTables
-from exdbsql.engine.mvcc import conflict_log, memory_dots
+from exdbsql.engine.mvcc.dots import conflict_log, memory_dots
 from exdbsql.engine.replication import pieces
 from tests.exchange_network import Network
 

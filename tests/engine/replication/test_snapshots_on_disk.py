@@ -10,7 +10,7 @@ import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.disk.key_space import KeySpace
-from exdbsql.engine.mvcc.disk.layouts import Layouts
+from exdbsql.engine.mvcc.encoding.layouts import Layouts
 from exdbsql.engine.placement import settings
 from exdbsql.engine.replication.snapshot_import import SnapshotImport
 from exdbsql.schema.errors import ProtocolError

@@ -9,10 +9,9 @@ from itertools import chain
 import pytest
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc import memory_dots, version_vectors
-from exdbsql.engine.mvcc.disk import dot_space
-from exdbsql.engine.mvcc.disk.dots import DotsMove, move_dots
-from exdbsql.engine.mvcc.version_vectors import Dots, covers
+from exdbsql.engine.mvcc.dots import dot_space, memory_dots, version_vectors
+from exdbsql.engine.mvcc.dots.dot_moves import DotsMove, move_dots
+from exdbsql.engine.mvcc.dots.version_vectors import Dots, covers
 
 
 @pytest.mark.parametrize("order", [sorted, list, lambda counters: sorted(counters, reverse=True)])

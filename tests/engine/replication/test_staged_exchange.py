@@ -60,7 +60,7 @@ def pair(monkeypatch, request):
     if request.param == "spilled":
         monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", cache=1 << 22, spill=4000))
     monkeypatch.setattr(pieces, "PIECE_ROWS", 3)
-    monkeypatch.setattr("exdbsql.engine.mvcc.index_reads._SORTED_AT_ONCE", 4)
+    monkeypatch.setattr("exdbsql.engine.mvcc.memory.index_reads._SORTED_AT_ONCE", 4)
     source, target = Node(1), Node(2)
     source.con.execute("INSERT INTO parent SELECT g, g, g % 3 FROM generate_series(1, 30) g")
     source.con.execute("INSERT INTO child SELECT g, g FROM generate_series(1, 20) g")

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc import definition_compiler
-from exdbsql.engine.mvcc.gc_tuning import BULK
+from exdbsql.engine.mvcc.base.gc_tuning import BULK
+from exdbsql.engine.mvcc.tables import definition_compiler
 from exdbsql.engine.txn import certification
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.serializable import SerializableTransaction

@@ -7,16 +7,11 @@ from random import Random
 import pytest
 
 import exdbsql
-from exdbsql.engine.mvcc import (
-    entries,
-    grouped_entries,
-    index,
-    index_reads,
-    memory_store,
-    overlay,
-    short_scan,
-    sorted_set,
-)
+from exdbsql.engine.mvcc.base import sorted_set
+from exdbsql.engine.mvcc.indexing import entries, grouped_entries
+from exdbsql.engine.mvcc.memory import index_reads, short_scan
+from exdbsql.engine.mvcc.memory import store as memory_store
+from exdbsql.engine.mvcc.tables import index, overlay
 from exdbsql.engine.txn import index_scan
 from tests.row_writes import writing
 

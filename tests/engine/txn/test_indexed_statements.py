@@ -8,7 +8,10 @@ import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc import batches, grouped_entries, memory_store, sorted_set, table_scans
+from exdbsql.engine.mvcc.base import batches, sorted_set
+from exdbsql.engine.mvcc.indexing import grouped_entries
+from exdbsql.engine.mvcc.memory import store as memory_store
+from exdbsql.engine.mvcc.memory import table_scans
 from exdbsql.engine.query.runtime import scans
 from exdbsql.schema.model.dictionary import Dictionary
 

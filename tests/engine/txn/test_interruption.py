@@ -8,10 +8,14 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc import entries, grouped_entries, memory_dots, memory_rows, memory_store, sorted_set
-from exdbsql.engine.mvcc import index as index_module
-from exdbsql.engine.mvcc import table as table_module
-from exdbsql.engine.mvcc import version_vectors as dots_module
+from exdbsql.engine.mvcc.base import sorted_set
+from exdbsql.engine.mvcc.dots import memory_dots
+from exdbsql.engine.mvcc.dots import version_vectors as dots_module
+from exdbsql.engine.mvcc.indexing import entries, grouped_entries
+from exdbsql.engine.mvcc.memory import rows as memory_rows
+from exdbsql.engine.mvcc.memory import store as memory_store
+from exdbsql.engine.mvcc.tables import index as index_module
+from exdbsql.engine.mvcc.tables import table as table_module
 from tests.row_writes import writing
 
 pytestmark = pytest.mark.threads

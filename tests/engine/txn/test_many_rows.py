@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
+from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.rebuilds import build_index
 from exdbsql.engine.txn.write_set import WriteSet

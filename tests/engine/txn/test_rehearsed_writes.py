@@ -9,8 +9,8 @@ import exdbsql
 from exdbsql.engine.ddl import rehearsal
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.disk.rocks import Rocks
-from exdbsql.engine.mvcc.disk import staged_batch
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc import staged_batch
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
 
 pytestmark = pytest.mark.rocksdb

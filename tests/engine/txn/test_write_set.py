@@ -7,7 +7,7 @@ import advisory_failures
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc.sharing import Sharing
+from exdbsql.engine.mvcc.base.sharing import Sharing
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary

@@ -8,7 +8,7 @@ import pytest
 import exdbsql
 from exdbsql.backup.salvage import salvage
 from exdbsql.engine.log.wal import framed
-from exdbsql.engine.mvcc.memory_store import MemoryStore
+from exdbsql.engine.mvcc.memory.store import MemoryStore
 
 
 def fail(*arguments):

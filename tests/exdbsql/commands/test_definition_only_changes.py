@@ -6,7 +6,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.mvcc.builds.build import Build
-from exdbsql.engine.mvcc.memory_store import MemoryStore
+from exdbsql.engine.mvcc.memory.store import MemoryStore
 
 ROWS = 1500
 TABLES = f"""

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from exdbsql.engine.mvcc.index_methods import classes_of
+from exdbsql.engine.mvcc.indexing.index_methods import classes_of
 from exdbsql.engine.query.binder.functions.calls import FORMS, is_built_in_function
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
 from exdbsql.engine.query.functions.registry import REGISTRY, first_oid

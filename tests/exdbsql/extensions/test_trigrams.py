@@ -6,8 +6,8 @@ from contextlib import closing
 import pytest
 
 import exdbsql
-from exdbsql.engine.mvcc.postings import Postings
-from exdbsql.engine.mvcc.term_search import find
+from exdbsql.engine.mvcc.indexing.postings import Postings
+from exdbsql.engine.mvcc.indexing.term_search import find
 from exdbsql.extensions.pg_trgm.indexing import OPERATOR_CLASSES
 from exdbsql.extensions.pg_trgm.similarity import similarity
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import exdbsql
-from exdbsql.engine.mvcc import scan_cache
+from exdbsql.engine.mvcc.memory import scan_cache
 from exdbsql.engine.query.runtime import batch_forms
 from exdbsql.extensions.vector import arithmetic, search
 from exdbsql.extensions.vector.values import HalfVector, Vector, reals

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc import definition_compiler
+from exdbsql.engine.mvcc.tables import definition_compiler
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.txn import claims
 from exdbsql.engine.txn.write_set import WriteSet

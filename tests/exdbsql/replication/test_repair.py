@@ -10,7 +10,7 @@ import exdbsql
 from exdbsql.engine.disk import ticker
 from exdbsql.engine.disk.errors import damaged
 from exdbsql.engine.durability import disk_schedule
-from exdbsql.engine.mvcc.disk.damaged_stores import uses_damaged_file
+from exdbsql.engine.mvcc.damaged_stores import uses_damaged_file
 from exdbsql.engine.placement import settings
 from waiting import eventually
 

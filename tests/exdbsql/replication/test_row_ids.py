@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from exdbsql.engine.mvcc import row_ids
+from exdbsql.engine.mvcc.tables import row_ids
 
 from ..real_nodes import nodes
 

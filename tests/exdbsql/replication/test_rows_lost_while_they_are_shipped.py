@@ -16,7 +16,7 @@ from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc.version_vectors import Dots
+from exdbsql.engine.mvcc.dots.version_vectors import Dots
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ClusterError, Error

@@ -1,4 +1,4 @@
-"""Readers take no lock (engine/mvcc/table.py): wherever in a statement another one's commit comes, it is seen whole or not at all."""
+"""Readers take no lock (engine/mvcc/tables/table.py): wherever in a statement another one's commit comes, it is seen whole or not at all."""
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing
@@ -9,7 +9,8 @@ import pytest
 from exdbsql import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc import grouped_entries, sorted_set
+from exdbsql.engine.mvcc.base import sorted_set
+from exdbsql.engine.mvcc.indexing import grouped_entries
 from exdbsql.engine.query.runtime import scans
 from interleaving import at_each_collection, at_each_line, intruders
 
@@ -63,7 +64,7 @@ def database(monkeypatch: pytest.MonkeyPatch) -> Iterator[Database]:
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 4)  # so that blocks split, and go
     monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 5)
     monkeypatch.setattr(scans, "CACHED_ROWS", 5)
-    monkeypatch.setattr("exdbsql.engine.mvcc.table_scans.CACHED_ROWS", 5)
+    monkeypatch.setattr("exdbsql.engine.mvcc.memory.table_scans.CACHED_ROWS", 5)
     monkeypatch.setattr(scans, "_LAZY_SHARE", 1)
     with Database("interleaved", Engine(load_dictionary(SCHEMA))) as opened:
         yield opened

@@ -9,7 +9,7 @@ import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.engine.ddl import definitions
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import ConflictError, Error
 
 pytestmark = pytest.mark.threads
@@ -34,7 +34,7 @@ def test_planning_waits_while_definitions_are_replaced(database: Database, monke
     def read() -> None:
         seen.append(other.execute("SELECT * FROM t WHERE name = 'one'").fetchall())
 
-    def in_the_middle(store: TableStore, table: Any) -> None:
+    def in_the_middle(store: StoredTable, table: Any) -> None:
         if not threads:
             threads.append(threading.Thread(target=read))
             threads[0].start()

@@ -12,8 +12,8 @@ import pytest
 from exdbsql import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc import definition_compiler
-from exdbsql.engine.mvcc.atomic import last_of
+from exdbsql.engine.mvcc.base.atomic import last_of
+from exdbsql.engine.mvcc.tables import definition_compiler
 from exdbsql.engine.query.definitions import row_functions
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.replication import commit_ids

@@ -9,7 +9,7 @@ import pytest
 import tiny_batches
 
 import exdbsql
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.large import spilling
 

@@ -11,9 +11,9 @@ import pytest
 import exdbsql
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.disk.sorted_files import SortedFiles
-from exdbsql.engine.mvcc.disk import spilled_writes
-from exdbsql.engine.mvcc.disk.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.disk.staged_batch import StagedBatch
+from exdbsql.engine.mvcc.spill import spilled_writes
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.staged_batch import StagedBatch
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.large import spilling
 
@@ -101,7 +101,7 @@ def create_as(connection, first, last):
 )
 def test_memory_does_not_grow_with_the_rows(con, monkeypatch, setup, begin, load):
     monkeypatch.setattr(spilled_writes, "_PART_ROWS", 200)
-    monkeypatch.setattr("exdbsql.engine.mvcc.disk.key_sample._MOST_KEYS", 64)
+    monkeypatch.setattr("exdbsql.engine.mvcc.encoding.key_sample._MOST_KEYS", 64)
     monkeypatch.setattr("exdbsql.engine.durability.checkpoints.Checkpoints.is_due", False)
     run(con, setup)
     peaks, leaves = [], 2 if setup == PARTITIONS else 1

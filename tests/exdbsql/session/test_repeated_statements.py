@@ -11,7 +11,7 @@ import pytest
 from exdbsql import Error, load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc import sorted_set
+from exdbsql.engine.mvcc.base import sorted_set
 from interleaving import at_each_line, intruders
 
 SCHEMA = """

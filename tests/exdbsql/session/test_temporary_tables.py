@@ -11,7 +11,7 @@ import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.errors import ConflictError, Error, NoQuorumError
 from exdbsql.server.service import SqlService
 
@@ -79,7 +79,7 @@ def test_the_memory_comes_back(query: Query) -> None:
         del con
         gc.collect()
         assert engine.memory_used == 0
-        assert [o for o in gc.get_objects() if isinstance(o, TableStore) and o.name in ("mine", "more")] == []
+        assert [o for o in gc.get_objects() if isinstance(o, StoredTable) and o.name in ("mine", "more")] == []
         assert not engine.unpruned
         assert len(engine.snapshots) == 0
 

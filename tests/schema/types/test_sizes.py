@@ -9,7 +9,7 @@ import pytest
 import exdbsql
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.memory import row_size_function
+from exdbsql.engine.mvcc.base.row_sizes import row_size_function
 from exdbsql.engine.query.runtime.spilling.work_area import estimated_bytes
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.registry import TYPES

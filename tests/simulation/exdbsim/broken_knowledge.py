@@ -1,7 +1,7 @@
 """Planted bugs that `partial_replicas.py` must find: the arguments of `patch.object` for each."""
 
-from exdbsql.engine.mvcc import version_vectors
-from exdbsql.engine.mvcc.version_vectors import covers
+from exdbsql.engine.mvcc.dots import version_vectors
+from exdbsql.engine.mvcc.dots.version_vectors import covers
 from exdbsql.engine.replication import row_merge, shipments
 from exdbsql.engine.replication.causality import Causality
 from exdbsql.engine.replication.row_merge import RowMerge
@@ -10,13 +10,13 @@ from exdbsql.schema.base.knowledge import Knowledge
 _passed_on = Knowledge.passed_on
 
 BUGS = {
-    "dots have no lineage": (version_vectors, "_next_dot", lambda origin, counter, *_: (origin, counter)),
+    "dots have no lineage": (version_vectors, "next_dot", lambda origin, counter, *_: (origin, counter)),
     "updates drop the lineage": (
         version_vectors,
-        "_next_dot",
+        "next_dot",
         lambda origin, counter, former, new: (origin, counter, new) if new and not former else (origin, counter),
     ),
-    "updates begin a lineage": (version_vectors, "_next_dot", lambda origin, counter, *_: (origin, counter, counter)),
+    "updates begin a lineage": (version_vectors, "next_dot", lambda origin, counter, *_: (origin, counter, counter)),
     "received versions begin no branch": (version_vectors, "is_written_on", lambda *_: True),
     "a branch does not know its base": (version_vectors, "_BRANCH_REACH", 0),
     "merges are not recorded": (row_merge, "are_separate_writes", lambda *_: False),

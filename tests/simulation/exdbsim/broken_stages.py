@@ -6,9 +6,9 @@ from exdbsql.cluster.exchange.tasks import Tasks
 from exdbsql.engine.compat import text_changes
 from exdbsql.engine.durability import image
 from exdbsql.engine.log.redo import Redo
-from exdbsql.engine.mvcc.disk.dots import DotsMove
-from exdbsql.engine.mvcc.disk.staged_batch import StagedBatch
-from exdbsql.engine.mvcc.reservations import Reservations
+from exdbsql.engine.mvcc.base.reservations import Reservations
+from exdbsql.engine.mvcc.dots.dot_moves import DotsMove
+from exdbsql.engine.mvcc.staged_batch import StagedBatch
 from exdbsql.engine.replication import installation
 from exdbsql.engine.replication.exchange_log import ExchangeLog
 from exdbsql.engine.replication.installation import Installation

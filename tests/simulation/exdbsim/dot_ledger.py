@@ -19,15 +19,10 @@ from typing import Any
 
 from exdbsim.checks import Violation
 from exdbsql.engine.database import Database
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import (
-    Dot,
-    StoreDots,
-    covers,
-    node_of,
-    resolution_origin,
-)
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots.version_vectors import Dot, covers, node_of, resolution_origin
+from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.txn.commits import Changes
 
@@ -123,7 +118,7 @@ class DotLedger:
         engine.publish = watched  # type: ignore[method-assign]
 
     def _changed(
-        self, node: int, engine: Database, store: TableStore, key: Key, former: Dot | None, *, made_here: bool
+        self, node: int, engine: Database, store: StoredTable, key: Key, former: Dot | None, *, made_here: bool
     ) -> None:
         """A row is as an engine has just published it; before, it had the dot `former`."""
         table = store.definition.id
@@ -182,7 +177,7 @@ class DotLedger:
                 for key, dot in store.distributed.items():
                     self._known(node, store, key, dot)
 
-    def _known(self, node: int, store: TableStore, key: Key, dot: Dot) -> None:
+    def _known(self, node: int, store: StoredTable, key: Key, dot: Dot) -> None:
         """Check 1, of a row that is there."""
         change = self._changes.get((store.definition.id, dot))
         row = _base(store.newest(key))
@@ -192,7 +187,7 @@ class DotLedger:
                 f"which names {self._told(store.definition.id, dot)}"
             )
 
-    def _check(self, node: int, store: TableStore, keys: Iterable[Key]) -> None:
+    def _check(self, node: int, store: StoredTable, keys: Iterable[Key]) -> None:
         table = store.definition.id
         by_key, vector = _dots_of(store)
         for origin, counter in vector.items():
@@ -209,7 +204,7 @@ class DotLedger:
                 )
             self._check_row(node, store, there, covered)
 
-    def _check_row(self, node: int, store: TableStore, there: Dot | None, covered: Sequence[Dot]) -> None:
+    def _check_row(self, node: int, store: StoredTable, there: Dot | None, covered: Sequence[Dot]) -> None:
         """Checks 2 and 3 of one row: the dot that it has, and its changes that the vector covers."""
         table = store.definition.id
         changes = {dot: self._changes[table, dot] for dot in covered}
@@ -231,9 +226,9 @@ class DotLedger:
                 )
 
 
-def _touched(changes: Changes, dots: Sequence[StoreDots]) -> dict[TableStore, dict[Key, None]]:
+def _touched(changes: Changes, dots: Sequence[StoreDots]) -> dict[StoredTable, dict[Key, None]]:
     """The rows of DISTRIBUTED tables that are changed, or get another dot; in order, so that the ledger is the same in each run."""
-    touched: dict[TableStore, dict[Key, None]] = {}
+    touched: dict[StoredTable, dict[Key, None]] = {}
     for store, writes in changes:
         touched.setdefault(store, {}).update(dict.fromkeys(writes))
     for store, keyed in dots:
@@ -241,7 +236,7 @@ def _touched(changes: Changes, dots: Sequence[StoreDots]) -> dict[TableStore, di
     return {store: keys for store, keys in touched.items() if store.distributed is not None}
 
 
-def _dots_of(store: TableStore) -> tuple[Mapping[Key, Dot], Mapping[int, int]]:
+def _dots_of(store: StoredTable) -> tuple[Mapping[Key, Dot], Mapping[int, int]]:
     assert store.distributed is not None
     return store.distributed.storage.by_key, store.distributed.vector
 

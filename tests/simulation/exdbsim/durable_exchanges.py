@@ -30,8 +30,8 @@ from exdbsql.cluster.core.phases import ENDED
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.log.wal import log as engine_log
-from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.base.shipment import TableShipment
@@ -88,7 +88,7 @@ class ReplayLedger(DotLedger):
         return (table, dot) in self._changes
 
     def _changed(
-        self, node: int, engine: Database, store: TableStore, key: Key, former: Dot | None, *, made_here: bool
+        self, node: int, engine: Database, store: StoredTable, key: Key, former: Dot | None, *, made_here: bool
     ) -> None:
         made, place = self._starting.get(node), (store.definition.id, key)
         if made is not None and not made_here and place in made:
@@ -99,7 +99,7 @@ class ReplayLedger(DotLedger):
         if made is not None and made_here:
             made[place] = store.distributed.storage.by_key[key]  # type: ignore[union-attr]
 
-    def _check(self, node: int, store: TableStore, keys: Any) -> None:
+    def _check(self, node: int, store: StoredTable, keys: Any) -> None:
         if node not in self._starting:
             super()._check(node, store, keys)
 

@@ -35,7 +35,7 @@ from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
-from exdbsql.engine.mvcc import memory_dots
+from exdbsql.engine.mvcc.dots import memory_dots
 from exdbsql.schema.errors import (
     ClusterError,
     ClusterStoppedError,

@@ -18,7 +18,7 @@ from exdbsim.checks import Violation
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.table_files import close_disk
-from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.schema.base.dot_set import Dot
 from exdbsql.schema.model.dictionary import Dictionary

@@ -15,7 +15,7 @@ from unittest.mock import patch
 
 from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine, Work
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.engine.mvcc import definition_compiler
+from exdbsql.engine.mvcc.tables import definition_compiler
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import Error

@@ -25,7 +25,7 @@ from exdbsim.checks import Violation
 from exdbsim.replica_network import Network
 from exdbsql.cluster.exchange import tasks
 from exdbsql.commands.exchange_tables import ExchangeTables
-from exdbsql.engine.mvcc.version_vectors import covers, node_of
+from exdbsql.engine.mvcc.dots.version_vectors import covers, node_of
 from exdbsql.engine.replication import clearances, eviction, pieces
 from exdbsql.engine.replication.resolution import Resolver
 from exdbsql.schema.errors import ConflictError

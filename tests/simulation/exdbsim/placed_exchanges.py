@@ -8,7 +8,7 @@ from unittest.mock import patch
 from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.staged_exchanges import StagedExchanges
 from exdbsql.engine.mvcc import moves
-from exdbsql.engine.mvcc.disk import dot_space
+from exdbsql.engine.mvcc.dots import dot_space
 from exdbsql.engine.placement import settings
 from exdbsql.engine.placement.placement import Placement
 from exdbsql.engine.replication.exchange_log import ExchangeLog

@@ -20,8 +20,9 @@ from exdbsim.checks import Violation
 from exdbsql.engine.durability import image
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log import redo
-from exdbsql.engine.mvcc import version_vectors
-from exdbsql.engine.mvcc.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.dots import version_vectors
+from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.tables import commit_dots
 from exdbsql.engine.replication import pieces, resolution
 from exdbsql.engine.replication.prepared_exchange import Incoming
 from exdbsql.engine.replication.resolution import Resolver
@@ -201,7 +202,7 @@ def _keeping_dots(keeps_dot):
 
 
 def _counting(next_counter):
-    return patch.object(version_vectors, "next_counter", next_counter)
+    return patch.object(commit_dots, "next_counter", next_counter)
 
 
 BUGS = {

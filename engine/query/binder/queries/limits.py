@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.query.binder.scalars.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Coalesce, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import (

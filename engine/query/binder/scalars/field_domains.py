@@ -7,8 +7,8 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.catalog import Definitions
-from exdbsql.engine.mvcc.definition_compiler import compiler
+from exdbsql.engine.mvcc.tables.catalog import Definitions
+from exdbsql.engine.mvcc.tables.definition_compiler import compiler
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.engine.mvcc.inverted_index import COMPANION
-from exdbsql.engine.mvcc.operator_classes import OperatorClass
+from exdbsql.engine.mvcc.indexing.operator_classes import OperatorClass
+from exdbsql.engine.mvcc.tables.inverted_index import COMPANION
 from exdbsql.engine.query.ir.expressions import Call, Compare, Expr, Logical, conjuncts
 from exdbsql.engine.query.ir.immutable import immutable
 from exdbsql.engine.query.ir.plan import Scan, SearchAccess, used_rels, walk

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.tables.catalog import Catalog
 from exdbsql.engine.partitions.bounds import is_padded
 from exdbsql.engine.partitions.indexes import common_signatures, counterparts, signatures
 from exdbsql.engine.partitions.tree import Leaf, PartitionTree

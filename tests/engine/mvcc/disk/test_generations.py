@@ -8,7 +8,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.ddl.remote_ddl import _check_unchanged
-from exdbsql.engine.mvcc.disk import old_snapshots
+from exdbsql.engine.mvcc import old_snapshots
 from exdbsql.engine.txn import state
 from exdbsql.monitoring.status import database_status
 from exdbsql.schema.errors import ConflictError
@@ -121,12 +121,12 @@ def test_a_released_snapshot_follows_ddl_after_its_generation_is_gone(connect):
 
 def test_a_build_follows_the_next_generation(connect):
     store = connect("BEGIN ISOLATION LEVEL REPEATABLE READ", "TABLE t").session.engine.table("t")
-    journal, first = store._new_journal(), store._followed()
+    journal, first = store.new_journal(), store.followed()
     update_each(writer := connect())
     journal.take()
     update_each(writer, [99])
     assert store.storage._contents.past and journal.follows(first)
-    assert (journal.rows, journal.take()) == (store._followed(), {99: (99, 1)})
+    assert (journal.rows, journal.take()) == (store.followed(), {99: (99, 1)})
 
 
 @pytest.mark.parametrize("change", ["TRUNCATE t", "CREATE INDEX ON t (v, id)"])

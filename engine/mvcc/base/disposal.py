@@ -1,0 +1,105 @@
+"""Frees the rows and index entries of a large table gradually.
+
+Freeing a dict frees all its contents in one call, which keeps the GIL. A short-lived thread therefore takes a second
+reference to each item, drops the container, and then drops the items in small groups. It never changes the container,
+which a reader may still use.
+"""
+
+import _thread
+from collections.abc import Iterable
+from contextlib import suppress
+from itertools import islice
+from time import sleep
+from typing import Any, Final, Protocol
+
+from exdbsql.engine.mvcc.base.gc_tuning import untrack
+from exdbsql.schema.base.supervisor import PROCESS
+
+LARGE: Final = 50_000
+"""Fewer rows or entries are freed at once."""
+
+_GROUP: Final = 5000
+_PAUSE_S: Final = 0.0002
+
+_turn: Final = _thread.allocate_lock()
+"""One thread frees at a time. Otherwise a commit would wait for the GIL behind each of them."""
+_LONGEST_WAIT_S: Final = 10.0
+"""A forked process can inherit a taken lock."""
+
+
+class Composite(Protocol):
+    """The entries of an index."""
+
+    def containers(self) -> list[Any]:
+        """Return its dicts and lists, or none if they are small."""
+        ...
+
+
+Contents = dict[Any, Any] | Composite
+
+
+class Disposal:
+    """An attribute that the owners of `contents` share. Once armed, it frees them gradually with the last owner.
+
+    Python drops a KeyboardInterrupt that arrives in a finalizer, so only large contents get one.
+    """
+
+    __slots__ = ("__weakref__", "_contents", "_finalizer")
+
+    def __init__(self, contents: Contents, expected_size: int = 0) -> None:
+        self._contents = contents
+        self._finalizer = _Finalizer(contents) if expected_size >= LARGE else None
+        self.arm()
+
+    def arm(self) -> None:
+        """Arm it if the contents have become large."""
+        if self._finalizer is None and _large_containers(self._contents):
+            self._finalizer = _Finalizer(self._contents)
+
+
+Footprint = dict[Disposal, int]
+"""Rows and indexes, by their disposals, with their estimated bytes."""
+
+
+class _Finalizer:
+    __slots__ = ("_contents",)
+
+    def __init__(self, contents: Contents) -> None:
+        self._contents = contents
+
+    def __del__(self) -> None:
+        try:
+            if containers := _large_containers(self._contents):
+                PROCESS.start_bare("disposal", _free, containers)
+        except (RuntimeError, TypeError, AttributeError):  # the interpreter is exiting, or `__init__` was interrupted
+            pass
+
+
+def _large_containers(contents: Contents) -> list[Any]:
+    return [contents] * (len(contents) >= LARGE) if isinstance(contents, dict) else contents.containers()
+
+
+def _free(containers: list[Any]) -> None:
+    has_turn = _turn.acquire(timeout=_LONGEST_WAIT_S)
+    try:
+        while containers:
+            container = containers.pop()
+            groups = _in_groups(container) + (_in_groups(container.values()) if isinstance(container, dict) else [])
+            del container
+            while groups:
+                sleep(_PAUSE_S)
+                groups.pop()
+    finally:
+        if has_turn:
+            _turn.release()
+
+
+def _in_groups(items: Iterable[Any]) -> list[list[Any]]:
+    groups = []
+    rest = iter(items)
+    with suppress(RuntimeError):  # a new owner has changed the dict, so this thread does not free it
+        while group := list(islice(rest, _GROUP)):
+            untrack(group)
+            groups.append(group)
+            sleep(_PAUSE_S)
+    return groups

@@ -1,0 +1,37 @@
+"""Keeps table rows out of Python's cyclic garbage collector.
+
+The collector visits every tracked container. CPython untracks a tuple of plain values at its first collection. A dict
+stays untracked until it receives a tracked object (Objects/dictobject.c, "GC tracking"). One new row would thus make
+the next collection of each generation visit the whole table, which takes 20 ms per million rows. Measured single-row
+inserts then take 4.1 µs at 100,000 rows and 24 µs at a million, against 1.7 µs without collections.
+
+Rows are therefore untracked before they are stored (:mod:`exdbsql.schema.base.gc_untracking`). The collector never
+untracks a row with a UUID or a document, so :mod:`.base.sharing` untracks these rows and their values.
+
+The host program's collector is never disabled, frozen or retuned. If it is enabled, a bulk insert runs one collection
+of the youngest generation.
+"""
+
+import gc
+from collections.abc import Collection
+from typing import Any, Final
+
+from exdbsql.schema.base.gc_untracking import untrack, untrack_each
+
+__all__ = ["BULK", "MANY", "untrack", "untrack_each", "untrack_rows"]
+
+BULK: Final = 64
+"""So many rows are left to one collection of the youngest generation, 2 to 12 µs; to untrack each costs 0.13."""
+
+MANY: Final = 500
+"""Where rows come into a table, fewer are looked at one by one: whoever made them may have left that to us. Of more the collector
+has met nearly all by itself, after each 700."""
+
+
+def untrack_rows(rows: Collection[Any]) -> None:
+    """Untrack rows by the cheapest method for their number. The caller must hold no lock."""
+    if len(rows) < BULK or gc.get_count()[1] > gc.get_threshold()[1]:
+        # Where the older generations' turn has come, a collection of the youngest would put that off each time.
+        untrack_each(rows)
+    elif gc.isenabled():
+        gc.collect(0)

@@ -1,0 +1,1 @@
+"""The dots and version vectors of DISTRIBUTED tables, in memory or on disk."""

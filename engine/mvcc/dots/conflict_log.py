@@ -1,0 +1,115 @@
+"""The latest rows of one DISTRIBUTED table that have lost a conflict on this node. ``exdb_conflicts`` shows them."""
+
+from collections import deque
+from collections.abc import Iterator, Sequence
+from typing import Any, Final, NamedTuple
+
+from exdbsql.engine.mvcc.base.versions import Row
+from exdbsql.engine.mvcc.dots.dot_aliases import DotAliases
+from exdbsql.schema.types.codec import pack, unpack
+
+MAX_ENTRIES: Final = 1000
+MAX_BYTES: Final = 1 << 20
+MAX_ENTRY_BYTES: Final = 1 << 18
+
+REINSERT: Final = "reinsert"
+"""The rule of a row that was replaced by an insert on a node that had evicted it."""
+EVICTED: Final = "evicted"
+"""The rule of a row that was replaced by a change of another version, on a node that may have evicted the row."""
+MERGE: Final = "merge"
+"""The rule of concurrent changes that gave equal rows."""
+
+
+class ResolvedConflict(NamedTuple):
+    """An entry. It names its columns, because it outlasts DDL. A deletion has no row.
+
+    Attributes:
+        json_columns: the columns whose texts are JSON documents.
+    """
+
+    time_us: int
+    rule: str
+    columns: Sequence[str]
+    key_columns: Sequence[str]
+    json_columns: Sequence[str]
+    losing_row: Row | None
+    losing_node: int
+    winning_row: Row | None
+    winning_node: int
+
+
+class _Queue:
+    """Packed entries, of which the oldest are dropped."""
+
+    __slots__ = ("_bytes", "entries")
+
+    def __init__(self) -> None:
+        self.entries: deque[bytes] = deque()
+        self._bytes = 0
+
+    def append(self, entry: bytes) -> None:
+        self.entries.append(entry)
+        self._bytes += len(entry)
+        while len(self.entries) > MAX_ENTRIES or self._bytes > MAX_BYTES:
+            self._bytes -= len(self.entries.popleft())
+
+    def extend(self, other: "_Queue") -> bool:
+        is_new = bool(other.entries) and other.entries[-1] not in self.entries
+        for entry in other.entries if is_new else ():
+            self.append(entry)
+        return is_new
+
+
+class ConflictLog:
+    """Losing rows and merges, each in a queue of their own. `total` counts the losing rows, also the dropped ones.
+
+    The `aliases` of the winning rows are stored with it.
+    """
+
+    __slots__ = ("_losers", "_merges", "aliases", "total")
+
+    def __init__(self, total: int = 0, entries: Sequence[bytes] = (), aliases: bytes = b"") -> None:
+        self.aliases = DotAliases(aliases)
+        self.total = total
+        self._losers, self._merges = _Queue(), _Queue()
+        for entry in entries:
+            (self._merges if _unpacked(entry).rule == MERGE else self._losers).append(entry)
+
+    def _entries(self) -> list[bytes]:
+        """The merges come first, so that a reader with a single queue drops them first."""
+        return [*self._merges.entries, *self._losers.entries]
+
+    def __iter__(self) -> Iterator[ResolvedConflict]:
+        """Capture the entries. They may be read after the commit lock is released."""
+        return map(_unpacked, self._entries())
+
+    def add(self, conflict: ResolvedConflict) -> None:
+        """Add an entry. One that is too large loses its long values."""
+        entry = pack(tuple(conflict))
+        if len(entry) > MAX_ENTRY_BYTES:
+            losing, winning = _shortened(conflict.losing_row), _shortened(conflict.winning_row)
+            entry = pack(tuple(conflict._replace(losing_row=losing, winning_row=winning, json_columns=())))
+        (self._merges if conflict.rule == MERGE else self._losers).append(entry)
+        self.total += conflict.rule != MERGE
+
+    def extend(self, other: "ConflictLog") -> None:
+        """Add the entries of another log, unless they are here already. Recovery can repeat the commit of an exchange."""
+        self._merges.extend(other._merges)
+        if self._losers.extend(other._losers):
+            self.total += other.total
+
+    def to_wire(self) -> list[Any]:
+        """Return the constructor's arguments, as the last fields of a record. An empty log has none."""
+        entries, aliases = self._entries(), self.aliases.to_wire()
+        return [self.total, entries, *aliases] if self.total or entries or aliases else []
+
+
+def _unpacked(entry: bytes) -> ResolvedConflict:
+    return ResolvedConflict(*unpack(entry, None, False))
+
+
+def _shortened(row: Row | None) -> Row | None:
+    if row is None:
+        return None
+    limit = MAX_ENTRY_BYTES // (2 * len(row))
+    return tuple(value if (size := len(pack(value))) <= limit else f"({size} bytes omitted)" for value in row)

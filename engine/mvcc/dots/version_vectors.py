@@ -1,0 +1,277 @@
+"""Dots and version vectors of a DISTRIBUTED table (R10, version-vector merge; see docs/consensus.md).
+
+Every row change gets a *dot*: (origin, counter). The origin has the node id in its lower 16 bits and the incarnation
+above, because a diskless node loses its rows when it restarts. A row carries the dot of its last change. A deleted row
+leaves a *tombstone*, a dot without a row. The *version vector* gives, for each origin, the counter up to which all
+changes are present. Counters need not be consecutive (:mod:`exdbsql.schema.base.hybrid_clock`).
+
+A node that has evicted rows cannot tell whether an inserted key is new. The dot of such an insert has a third field, a
+new *lineage*, which later changes of the row inherit. A receiver thus tells them from changes of the evicted row.
+Nor can that node tell whether a received version descends from an evicted one. A change of it begins a *branch*: a
+lineage that encodes the received dot. Branches are even numbers, and the lineages of inserts are odd.
+
+A store in memory or on disk (:mod:`.dot_storage`) finds the dot of a key, and the keys that a vector does not cover.
+
+A vector permanently retains every origin that changed the table. Measured cost per origin: 93 bytes of memory, and 16
+bytes in each frame with a vector (the target's reply and every thousand rows sent). With 10,000 origins, that is 0.9 MB
+and 0.16 MB per table, and 2 ms of CPU to encode and decode.
+
+Pruning is unsafe unless incarnations are numbered by consensus. They are unordered, so a pruned origin looks like an
+unknown one. A node that missed the pruning would restore deleted rows or report false conflicts.
+"""
+
+import os
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
+from hashlib import blake2b
+from itertools import islice
+from operator import itemgetter
+from typing import Final, Protocol, TypeAlias
+
+from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.dots import memory_dots
+from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
+from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
+from exdbsql.engine.mvcc.dots.dot_storage import DotStorage
+from exdbsql.engine.mvcc.dots.memory_dots import MemoryDots
+from exdbsql.schema.base.dot_set import Dot
+from exdbsql.schema.base.knowledge import Knowledge, merged
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+
+KeyDots: TypeAlias = list[tuple[Key, Dot]]
+
+BULK: Final = 64
+"""More dots at once than this are recorded as one."""
+
+_counter: Final = itemgetter(1)
+NODE_BITS: Final = 16
+_RESOLUTION_MARK: Final = 0x7F << 56
+"""The sign bit stays clear, because Dask clients read origins as int64.
+
+A stored origin of users' changes may have these bits by chance. That can only cause a needless conflict.
+"""
+_ONLY_BRANCHES: Final = 2
+"""The lineage of a commit whose inserts need none, because hidden row IDs never repeat."""
+_BRANCH_REACH: Final = 1 << 25
+"""A branch recognises the 2 ** 24 counters up to its base. An unrelated dot passes with a probability of 2 ** -37."""
+
+
+def origin_of(node_id: int, incarnation: int) -> int:
+    """The origin of users' changes. It lacks the highest bit of the mark."""
+    return (incarnation << NODE_BITS | node_id) % (1 << 62)
+
+
+def resolution_origin(origin: int) -> int:
+    """The origin under which the same incarnation numbers the winners of conflicts."""
+    return origin | _RESOLUTION_MARK
+
+
+def is_resolution(dot: Dot) -> bool:
+    """Whether an exchange has made this dot, and not a user's change."""
+    return dot[0] & _RESOLUTION_MARK == _RESOLUTION_MARK
+
+
+def is_other_lineage(dot: Dot, earlier: Dot) -> bool:
+    """Whether a version has a lineage, and that does not show that it descends from an earlier version."""
+    if len(dot) == 2 or dot[2:] == earlier[2:]:
+        return False
+    return not (is_branch(dot) and 0 <= dot[2] - branch_from(earlier) < _BRANCH_REACH)
+
+
+def is_branch(dot: Dot) -> bool:
+    """Whether the lineage of a dot began at a received version, and not with an insert."""
+    return len(dot) == 3 and dot[2] % 2 == 0
+
+
+def branch_from(base: Dot) -> int:
+    """The branch of a received version. It grows with the counter, so it also identifies the origin's earlier ones."""
+    return 2 + 2 * ((_hash(base[0], base[2] if len(base) == 3 else 0) + base[1]) % (1 << 61))
+
+
+def _hash(origin: int, number: int) -> int:
+    return int.from_bytes(blake2b(b"%d %d" % (origin, number), digest_size=8).digest()) >> 1
+
+
+def is_written_on(node_id: int, dot: Dot) -> bool:
+    """Whether a user of this node has made the change."""
+    return node_of(dot[0]) == node_id and not is_resolution(dot)
+
+
+def commit_lineage(origin: int, counter: int, has_key: bool) -> int:
+    """Return the `DotRun.lineage` of a commit whose dots follow `counter`, in a table that has evicted rows."""
+    return _hash(origin, counter) | 1 if has_key else _ONLY_BRANCHES
+
+
+def next_dot(origin: int, counter: int, former: Dot | None, new_lineage: int) -> Dot:
+    """The dot of a change of a row whose dot is `former`. `DotRun` describes the lineage."""
+    if former is None:
+        return (origin, counter, new_lineage) if new_lineage % 2 else (origin, counter)
+    if new_lineage and not is_written_on(node_of(origin), former):
+        return origin, counter, branch_from(former)
+    return (origin, counter, former[2]) if len(former) == 3 else (origin, counter)
+
+
+def node_of(origin: int) -> int:
+    """The node id of an origin."""
+    return origin & ((1 << NODE_BITS) - 1)
+
+
+def covers(vector: Mapping[int, int], dot: Dot) -> bool:
+    """Whether a vector says that the change with this dot, or a later one of its row, is there."""
+    return dot[1] <= vector.get(dot[0], 0)
+
+
+def covers_all(vector: Mapping[int, int], other: Mapping[int, int]) -> bool:
+    """Whether `vector` covers everything that `other` does."""
+    if other.items() <= vector.items():  # most often, and soon seen of thousands of origins
+        return True
+    return all(counter <= vector.get(origin, 0) for origin, counter in other.items())
+
+
+@lazy_dataclass(frozen=True)
+class DotRun:
+    """The dots of a commit that is too large for a list: its writes are numbered in their order, from `first`.
+
+    The deletion of a key without a dot leaves its number unused, because that row came and went within the transaction.
+    The insert of such a key gets `lineage`, if that is odd. With 0, no change begins a branch either.
+    """
+
+    origin: int
+    first: int
+    writes: Mapping[Key, Row | None]
+    lineage: int = 0
+
+
+class _Table(Protocol):
+    newest: Callable[[Key], Row | None]
+
+
+class Dots:
+    """Dots, vector and tombstones of one table; changed and read under the commit lock.
+
+    Attributes:
+        vector: covers all dots. It is the version vector, unless `knowledge` is partial.
+        highest: the highest counter of `vector`.
+        conflicts: the conflicts that this node has resolved.
+        storage: has the dots. A move replaces it, because the successors of a table share this object.
+        get: returns the dot of a row or tombstone, or None.
+        get_many, assign, forget: those of `storage`. They leave the vector as it is.
+        floor: tombstones that this vector covers may be gone.
+        swept: no tombstone that this vector covers is left, so a sweep begins after it.
+        epoch: a random value that changes when a dot under `vector` arrives, and at a restart.
+    """
+
+    def __init__(self) -> None:
+        self.vector: dict[int, int] = {}
+        self.highest = 0
+        self.conflicts = ConflictLog()
+        self._knowledge = Knowledge()
+        self.floor: dict[int, int] = {}
+        self.swept: dict[int, int] = {}
+        self.epoch = os.urandom(8)
+        self.use(MemoryDots())
+
+    def use(self, storage: DotStorage) -> None:
+        """Keep the dots in this store from now on."""
+        operations = storage.by_key.get, storage.get_many, storage.assign, storage.forget
+        self.storage, (self.get, self.get_many, self.assign, self.forget) = storage, operations
+
+    @property
+    def knowledge(self) -> Knowledge:
+        """What this node has received. Setting it never lowers `vector`."""
+        bound = dict(self.vector)
+        return replace(self._knowledge, bound=bound) if self._knowledge.is_partial else Knowledge(bound)
+
+    @knowledge.setter
+    def knowledge(self, knowledge: Knowledge) -> None:
+        self.advance(knowledge.bound)
+        self._knowledge = knowledge
+
+    def advance(self, vector: Mapping[int, int]) -> None:
+        """Let the table's vector cover another one."""
+        self.highest = max(self.highest, max(vector.values(), default=0))
+        self.vector = merged(self.vector, vector)
+
+    def items(self) -> Collection[tuple[Key, Dot]]:
+        """The keys and dots of all rows and tombstones."""
+        return self.storage.by_key.items()
+
+    def record(self, made: KeyDots | DotRun) -> None:
+        """Record the new dots of changed rows, and advance the vector."""
+        if isinstance(made, DotRun) or len(made) > BULK or not isinstance(self.storage, MemoryDots):
+            self._record_many(made)
+            return
+        for key, dot in made:
+            self.storage._assign_one(key, dot)
+            if dot[1] > self.vector.get(dot[0], 0):
+                self.highest = max(self.highest, dot[1])
+                self.vector[dot[0]] = dot[1]
+            else:
+                self.note_arrivals((dot,))
+
+    def note_arrivals(self, dots: Iterable[Dot]) -> None:
+        """Call before `assign`. On a partial replica, a dot may arrive behind `swept` and the bookmarks of receivers."""
+        if self._knowledge.is_partial:
+            for origin, lowest in {dot[0]: dot[1] for dot in sorted(dots, reverse=True)}.items():
+                if covers(self.vector, (origin, lowest)):
+                    self.swept[origin] = min(self.swept.get(origin, 0), lowest - 1)
+                    self.epoch = os.urandom(8)
+
+    def _record_many(self, made: KeyDots | DotRun) -> None:
+        if isinstance(made, DotRun):
+            rest = self.listed(made)
+            while batch := list(islice(rest, 1 << memory_dots.BLOCK_BITS)):
+                self._record_many(batch)
+            return
+        dots = list(map(itemgetter(1), made))
+        self.note_arrivals(dots)
+        self.assign(list(map(itemgetter(0), made)), dots)
+        self.advance({dot[0]: dot[1] for dot in sorted(dots, key=_counter)})
+
+    def listed(self, made: KeyDots | DotRun) -> Iterator[tuple[Key, Dot]]:
+        """Yield the keys and dots that `record` would record."""
+        if not isinstance(made, DotRun):
+            yield from made
+            return
+        numbered = enumerate(made.writes.items(), made.first)
+        while batch := [
+            (counter, key, row is not None) for counter, (key, row) in islice(numbered, 1 << memory_dots.BLOCK_BITS)
+        ]:
+            for (counter, key, has_row), former in zip(batch, self.get_many([one[1] for one in batch]), strict=True):
+                if has_row or former:
+                    yield key, next_dot(made.origin, counter, former, made.lineage)
+
+    def rebuild(self, made: KeyDots | DotRun) -> None:
+        """As `record`, where an earlier `record` of the same dots was interrupted."""
+        self.storage.repair()
+        self.record(made)
+
+    def blocks_unknown_to(self, vector: Mapping[int, int]) -> Iterator[tuple[int, Block]]:
+        """The dots that `vector` does not cover, as (origin, block). Later changes do not affect the result."""
+        return self.storage.blocks_between(vector, self.vector)
+
+    def count_unknown_to(self, vector: Mapping[int, int]) -> int:
+        """The number of rows and tombstones that `vector` does not cover."""
+        return self.storage.count_between(vector, self.vector)
+
+    def batches_unknown_to(self, vector: Mapping[int, int]) -> Iterator[KeyDots]:
+        """Like `blocks_unknown_to`, as keys with their dots, ordered by origin and counter."""
+        blocks = self.blocks_unknown_to(vector)
+        return (dots_in(origin, block, sorted(block)) for origin, block in blocks)
+
+    def forget_tombstones(self, store: _Table, known_to_all: Mapping[int, int]) -> Iterator[tuple[int, int]]:
+        """Drop the tombstones that `known_to_all` covers. Each step yields how many dots it has read and dropped."""
+        epoch = self.epoch
+        for origin, block in self.storage.blocks_between(self.swept, known_to_all):
+            known = known_to_all.get(origin, 0)
+            gone = {
+                counter: key
+                for counter, key in block.items()
+                if counter <= known and store.newest(key) is None and (self.get(key) or ())[:2] == (origin, counter)
+            }
+            if gone:
+                self.floor[origin] = max(self.floor.get(origin, 0), *gone)
+                self.forget(gone.values())
+            yield len(block), len(gone)
+        if self.epoch == epoch:
+            self.swept = merged(self.swept, known_to_all)

@@ -1,0 +1,1 @@
+"""Operator classes, and the containers of index entries in memory. They know no table."""

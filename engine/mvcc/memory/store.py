@@ -1,0 +1,353 @@
+"""The storage interface for a table in memory, and its commits. :mod:`.rows` describes the data."""
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from itertools import compress, islice, repeat
+from operator import is_not, not_
+from sys import getsizeof
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.base.advisory_work import advisory
+from exdbsql.engine.mvcc.base.batches import CACHED_ROWS
+from exdbsql.engine.mvcc.base.disposal import LARGE, Footprint
+from exdbsql.engine.mvcc.base.gc_tuning import MANY, untrack_each
+from exdbsql.engine.mvcc.base.growth import LARGE_KEYS, Staggering
+from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
+from exdbsql.engine.mvcc.base.versions import (
+    ROWS,
+    THIN_AT_DEPTH,
+    Chain,
+    Key,
+    Preimage,
+    Row,
+    longer,
+    row_before,
+    thinned,
+    trimmed,
+    wants_thinning,
+)
+from exdbsql.engine.mvcc.builds.build import Build, Source
+from exdbsql.engine.mvcc.builds.journal import Journal
+from exdbsql.engine.mvcc.builds.table_build import Conversion, TableBuild
+from exdbsql.engine.mvcc.memory import estimates, history, index_reads, scan_cache, searches, short_scan, table_scans
+from exdbsql.engine.mvcc.memory.apply_code import compile_and_apply
+from exdbsql.engine.mvcc.memory.converting_rows import ConvertingRows
+from exdbsql.engine.mvcc.memory.index_build import IndexBuild
+from exdbsql.engine.mvcc.memory.inverted_build import InvertedBuild
+from exdbsql.engine.mvcc.memory.rows import MemoryRows
+from exdbsql.engine.mvcc.memory.scan_cache import forget
+from exdbsql.engine.mvcc.memory.takeover import Takeover
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import Index, Moves
+from exdbsql.engine.mvcc.tables.storage import NEWEST, Inheritance
+from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.base.allocator import release_when_quiet
+from exdbsql.schema.errors import Error, InternalError
+
+_LINK_DEPTH: Final = 1
+_SAMPLED_ROWS: Final = 8
+
+
+class MemoryStore(MemoryRows):
+    """Adds index reads, commits and schema changes to the rows."""
+
+    def beside(self, table: StoredTable) -> "MemoryStore":
+        return MemoryStore(table)
+
+    def attach(self) -> None:
+        self.table.newest, self.table.apply = self._rows.get, compile_and_apply
+        for index in self.table.secondary_indexes():
+            index.bucket_of = index._buckets.get
+            self._has_gone = self._has_gone or bool(index._gone)
+
+    # Reads. `Storage` and `Shortcuts` describe them.
+
+    scan = table_scans.scan
+    export = table_scans.export
+    lookup = index_reads.lookup
+    seek = index_reads.seek
+    read_range = index_reads.read_range
+    search = searches.search
+    estimate_value = estimates.estimate_value
+    estimate_range = estimates.estimate_range
+    distinct = estimates.distinct
+    sample = estimates.sample
+    scan_short = short_scan.scan_short
+    first_keys = short_scan.first_keys
+    read_short = short_scan.read_short
+    read_group = short_scan.read_group
+    seek_short = short_scan.seek_short
+    count_short = short_scan.count_short
+    list_keys = short_scan.list_keys
+    cached_columns = scan_cache.columns
+    cached_integers = scan_cache.integers
+    cached = scan_cache.derived
+
+    def conflicting(self, index: ExclusionIndex, value: Any) -> Iterable[tuple[Any, Key]]:
+        entries: Any = index._entries
+        found: list[tuple[Any, Key]] = entries.conflicting(value)
+        return found
+
+    def may_contain(self, index: Index, values: Collection[Any], snapshot: int = NEWEST) -> bool:
+        newest = self._rows if index.is_primary else index._buckets
+        if newest and not newest.keys().isdisjoint(values):
+            return True
+        return self.table.changed_at > snapshot and not self._former_values(index).keys().isdisjoint(values)
+
+    def has_cached_rows(self) -> bool:
+        return (scans := self._scans) is not None and scans.version == self.table.changed_at and ROWS in scans.lists
+
+    def cache_size(self) -> int:
+        return 0 if (scans := self._scans) is None else scans.size()
+
+    def drop_caches(self) -> None:
+        self._scans = None
+
+    def footprint(self) -> Footprint:
+        """Without a memory limit, a few rows stand for all."""
+        count, size = len(self._rows), self.table.size
+        if count and not size:
+            sample = list(islice(self._rows.values(), _SAMPLED_ROWS))
+            size = sum(ROW_BYTES + sum(map(getsizeof, row)) for row in sample) * count // len(sample)
+        indexes = filter(None, (self.table.primary, *self.table.indexes.values()))
+        return {index.disposal: index.size() for index in indexes} | {self._disposal: size}
+
+    # Commits, under the commit lock
+
+    def load(self, rows: Mapping[Key, Row]) -> None:
+        self._adopt_rows(rows if isinstance(rows, dict) else dict(rows), self.table.size_of_rows(rows.values()))
+
+    def apply_again(self, version: int, writes: Mapping[Key, Row | None]) -> None:
+        """Finish an `apply` that was interrupted at an unknown point: what it did is recognised by its links."""
+        forget(self, version)
+        if isinstance(self._rows, ConvertingRows):
+            self._rows.start_over()
+        self._recent = ()
+        self._has_gone = True
+        self.table._journals.note(writes)
+        for key, row in writes.items():
+            chain = self._chains.get(key)
+            if chain is None or chain[0] != version:
+                chain = self._chains[key] = longer(chain, version, self._rows.get(key))
+            if row is None:
+                self._rows.pop(key, None)
+            else:
+                self._rows[key] = row
+        self.table.size = self.table.size_of_rows(self._rows.values())
+        if self.table.primary is not None:
+            self.table.primary.rebuild(self._rows)
+        for index in self.table.secondary_indexes():
+            for key in writes:
+                before = row_before(key, self._chains[key])
+                if before is not None:
+                    index.note_gone(index.value_of(before), key, version)
+            index.rebuild(self._rows)
+
+    def rebuild_index(self, index: Index) -> None:
+        index.rebuild(self._rows)
+
+    def apply_many(self, version: int, writes: Mapping[Key, Any], changes_indexes: Callable[..., bool]) -> int:
+        """Apply the deletions, updates and inserts among `writes` as one batch each."""
+        rows = self._rows
+        self._has_gone = True
+        growth = 0
+        if not all(writes.values()):  # a deletion, or a row without columns
+            deleted = self._delete_many(version, [key for key, row in writes.items() if row is None])
+            writes = {key: row for key, row in writes.items() if row is not None} if len(deleted) < len(writes) else {}
+            self.table.counts.deleted += len(deleted)
+            growth -= self.table.size_of_rows(deleted)
+            if len(deleted) > len(rows) + len(writes):
+                self.table.sharing.clear()
+        if not any(index.known for index in self.table.costly_indexes):  # These know a row by its identity.
+            writes = self.table.sharing.writes(writes, next(iter(writes), None) in rows)
+        if len(writes) < MANY:
+            untrack_each(writes.values())
+        inserted = writes
+        if rows and not rows.keys().isdisjoint(writes):
+            growth -= self.table.size_of_rows(map(rows.__getitem__, filter(rows.__contains__, writes)))
+            inserted = self._replace_many(version, writes, changes_indexes)
+        self.table.counts.note(len(writes), 0, len(inserted))
+        if inserted:
+            self._lengthen_chains(version, inserted, None)
+            for index in self.table._all_indexes():
+                index.add_many(inserted)
+            rows.update(inserted)
+        growth += self.table.size_of_rows(writes.values())
+        self.table.size += growth
+        self.note_growth()
+        if len(writes) >= LARGE:
+            release_when_quiet()
+        return growth
+
+    @advisory("adapt a table to its size")
+    def note_growth(self) -> None:
+        """Adapt the pools to the table's size, and keep its dicts from growing in one commit. Some commits call it."""
+        self.table.sharing.note_size(len(self._rows))
+        if len(self._rows) >= LARGE_KEYS:
+            dicts: list[dict[Key, Any]] = [self._chains, self.table.touched]
+            if self.table.distributed is not None and isinstance(dots := self.table.distributed.storage.by_key, dict):
+                dicts.append(dots)
+            self._staggering = self._staggering or Staggering()
+            self._staggering.advance(
+                dicts + [index._entries.hashed for index in self.table._all_indexes() if not index.is_inverted]
+            )
+
+    def _delete_many(self, version: int, all_keys: list[Key]) -> list[Row]:
+        """Delete the rows that exist, and return them."""
+        rows = self._rows
+        deleted: list[Key] = []
+        all_former: list[Row] = []
+        for at in range(0, len(all_keys), CACHED_ROWS):
+            keys = all_keys[at : at + CACHED_ROWS]
+            former = self.get_many(keys)
+            preimage = dict(compress(zip(keys, former, strict=True), map(is_not, former, repeat(None))))
+            self._lengthen_chains(version, preimage, preimage)
+            all_former.extend(map(rows.pop, preimage))
+            deleted.extend(preimage)
+        for index in self.table._all_indexes():
+            index.remove_many(deleted, all_former, version)
+        return all_former
+
+    def _replace_many(
+        self, version: int, writes: Mapping[Key, Any], changes_indexes: Callable[..., bool]
+    ) -> dict[Key, Any]:
+        """Replace the rows that exist, and return the other writes."""
+        rows, indexes = self._rows, self.table.secondary_indexes()
+        moves: list[Moves] = [([], [], []) for _ in indexes]
+        inserted: dict[Key, Any] = {}
+        all_keys, all_rows = iter(writes), iter(writes.values())
+        while keys := list(islice(all_keys, CACHED_ROWS)):
+            new = list(islice(all_rows, CACHED_ROWS))
+            former = self.get_many(keys)
+            if not all(former):
+                exists = [row is not None for row in former]
+                inserted.update(compress(zip(keys, new, strict=True), map(not_, exists)))
+                keys, new, former = (
+                    list(compress(keys, exists)),
+                    list(compress(new, exists)),
+                    list(compress(former, exists)),
+                )
+            preimage = dict(zip(keys, former, strict=True))
+            self._lengthen_chains(version, preimage, preimage)
+            if changes_indexes(former, new):
+                for index, found in zip(indexes, moves, strict=True):
+                    index.find_moves(keys, former, new, found)
+            rows.update(zip(keys, new, strict=True))
+        for index, found in zip(indexes, moves, strict=True):
+            index.move_many(found, version)
+        return inserted
+
+    def _lengthen_chains(self, version: int, keys: Mapping[Key, object], preimage: Preimage) -> None:
+        """Store a preimage of many keys: those that share a chain, or have none, go on to share one."""
+        link: Chain = (version, preimage, None, _LINK_DEPTH)
+        if not self._chains:
+            self._chains = dict.fromkeys(keys, link)
+            return
+        if self._chains.keys().isdisjoint(keys):
+            self._chains.update(dict.fromkeys(keys, link))
+            return
+        chains = list(map(self._chains.get, keys))
+        made, deep = {}, set()
+        for identity, chain in dict(zip(map(id, chains), chains, strict=True)).items():
+            new = made[identity] = longer(chain, version, preimage)
+            if new[3] >= THIN_AT_DEPTH and wants_thinning(new):
+                deep.add(identity)
+        self._chains.update(zip(keys, map(made.__getitem__, map(id, chains)), strict=True))
+        if deep:
+            self._deep += [key for key, chain in zip(keys, chains, strict=True) if id(chain) in deep]
+
+    # New definitions
+
+    serves = history.serves
+
+    def build_rows(self, source: Source, conversion: Conversion) -> Build:
+        return TableBuild(source, conversion, self.table.size_of)
+
+    def build_index(
+        self, index: Index, source: Source, duplicate: Callable[[Any], Error] | None, may_fail: bool
+    ) -> Build:
+        return (InvertedBuild if index.is_inverted else IndexBuild)(self, index, source, duplicate, may_fail)
+
+    def followed(self) -> Any:
+        return self._rows
+
+    def new_journal(self) -> Journal:
+        self.table.apply = compile_and_apply
+        return self.table._journals.new(self._rows)
+
+    def inherit(self, old: "MemoryStore", without: Collection[Key]) -> Inheritance:
+        return Takeover(self, old, without)
+
+    @property
+    def is_converting(self) -> bool:
+        return type(self._rows) is not dict
+
+    def convert_some(self, least: int = 0) -> int:
+        """A build follows the present rows through its journal, so the conversion waits for it."""
+        before, rows = self.table.size, self._rows
+        if isinstance(rows, ConvertingRows) and not self.table._journals and (copy := rows.step(least)) is not None:
+            self._adopt_rows(copy.rows, copy.size, copy.disposal)
+            forget(self, self.table.changed_at)  # The cached rows are copies.
+        return self.table.size - before
+
+    def follow(self, old: "MemoryStore") -> None:
+        self._predecessor, self._has_gone = old, True
+
+    # Pruning, under the commit lock
+
+    def prune(self, floor: int | None) -> bool:
+        """A sweep visits all chains, so it waits until enough commits and calls have added to `_credit`."""
+        if floor is not None and floor < self.table.changed_at:
+            self._credit += 8
+            if floor > self._swept_floor and self._credit >= len(self._chains):
+                self._sweep(floor)
+            return False
+        self._chains, self.table.moves = {}, []
+        self._credit = 0
+        if self._has_gone:
+            for index in self.table.secondary_indexes() if self.table.retired else self.table.indexes.values():
+                if index._gone:
+                    index._gone = {}
+            self._has_gone, self._predecessor = False, None
+        return True
+
+    def _sweep(self, floor: int) -> None:
+        kept: dict[Key, Chain] = {}  # index scans rely on `_chains` never shrinking while a snapshot is open
+        for key, chain in self._chains.items():
+            shorter = trimmed(chain, floor)
+            if shorter is not None:
+                kept[key] = shorter if shorter[3] < chain[3] else chain
+        self._chains = kept
+        self.table.moves = [commit for commit in self.table.moves if commit[0] > floor]
+        for index in self.table.secondary_indexes():
+            index.forget_gone(floor)
+        self._forget_predecessors(floor)
+        self._swept_floor = floor
+        self._credit = 0
+
+    def keep_versions(self, count: int, open_snapshots: Callable[[], list[int] | None]) -> None:
+        """Shorten the chains that grew deep under a long reader."""
+        self._credit += count
+        if not self._deep:
+            return
+        keys, self._deep = self._deep, []
+        snapshots = open_snapshots()
+        if snapshots is None:
+            return
+        # Many keys may share a chain.
+        chains = self._chains
+        known: dict[int, Any] = {}
+        for key in keys:
+            if key not in chains:
+                continue
+            chain = chains[key]
+            if id(chain) not in known:
+                known[id(chain)] = chain, thinned(chain, snapshots)
+            shorter = known[id(chain)][1]
+            if shorter is not None:
+                chains[key] = shorter
+
+    def check(self) -> None:
+        if not self.is_converting and self.table.size != self.table.size_of_rows(self._rows.values()):
+            raise InternalError(f"the size of table {self.table.name} differs from the rows")
+        for index in filter(None, (*self.table.indexes.values(), self.table.primary)):
+            index.check(self._rows)

@@ -1,0 +1,1 @@
+"""Data of a transaction that is too large for memory, wherever its table is."""

@@ -1,0 +1,1 @@
+"""Tables, their indexes and write buffers, and the interface of their stores (:mod:`.storage`)."""

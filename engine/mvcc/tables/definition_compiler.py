@@ -1,0 +1,72 @@
+"""The interface through which storage compiles the SQL expressions in table, index and view definitions.
+
+Storage does not import the SQL compiler. Importing `exdbsql.engine.query.prepare` registers an implementation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.base.versions import Row
+    from exdbsql.engine.mvcc.tables.catalog import Catalog
+    from exdbsql.engine.mvcc.tables.computed_index import IndexFunction
+    from exdbsql.schema.base.shipment import RowFilter
+    from exdbsql.schema.model.dictionary import Dictionary
+    from exdbsql.schema.model.table import Check, IndexDef, Table, View
+    from exdbsql.schema.types.sql_types import SqlType
+
+
+@lazy_dataclass(frozen=True)
+class RowFunctions:
+    """The compiled row constraints and defaults of a table.
+
+    Attributes:
+        accepted: computes a row's generated columns, checks NOT NULL (23502) and CHECK (23514), and returns the row.
+            Its optional second argument is the transaction, for expressions such as ``current_database()``.
+        defaults: returns a row of default values for a transaction.
+        checks_use_session: whether a CHECK calls a function that reads or changes the session.
+    """
+
+    accepted: Callable[..., Row]
+    defaults: Callable[[Any], Row]
+    checks_use_session: bool
+
+
+@lazy_dataclass(frozen=True)
+class DefinitionCompiler:
+    """The compiler functions that storage calls. Each is documented under the same name in `exdbsql.engine.query`."""
+
+    row_functions: Callable[[Table, Catalog], RowFunctions]
+    accepted_function: Callable[[Table, Catalog], Callable[..., Row]]
+    condition_function: Callable[[str, Catalog, Table], Callable[..., bool]]
+    default_function: Callable[[Table, Catalog, int], Callable[[Any], Any]]
+    change_function: Callable[..., Callable[..., Row]]
+    index_function: Callable[[Table, IndexDef, Dictionary], IndexFunction]
+    row_filter: Callable[[str, Table, Dictionary], RowFilter]
+    part_types: Callable[[Table, IndexDef, Dictionary], list[SqlType]]
+    check_is_volatile: Callable[[Dictionary, Table, Check], bool]
+    change_is_volatile: Callable[[Dictionary, Table, str], bool]
+    default_is_volatile: Callable[[Dictionary, Table, int], bool]
+    default_is_stable: Callable[[Dictionary, Table, int], bool]
+    check_definitions: Callable[[Dictionary, Dictionary], None]
+    check_views: Callable[[Dictionary, Dictionary], None]
+    check_view: Callable[[View, Dictionary], list[str]]
+
+
+_compiler: DefinitionCompiler | None = None
+
+
+def register_compiler(implementation: DefinitionCompiler) -> None:
+    """Set the compiler for all databases of this process."""
+    global _compiler
+    _compiler = implementation
+
+
+def compiler() -> DefinitionCompiler:
+    """Return the registered compiler."""
+    assert _compiler is not None, "no definition compiler is registered"
+    return _compiler
