@@ -115,7 +115,8 @@ class Pipeline:
         """Like `run`, for a cursor. In a transaction block, a query with effects or settings computes no row yet."""
         outer, self.streams.demand = self.streams.demand, None if self._block.autocommitting else 0
         was_enabled = self.streams.is_enabled
-        self.streams.is_enabled = not self._block.modes.replays or (was_enabled and not scrolls)  # see `BATCH_ROWS`
+        # Optimistic READ COMMITTED can repeat only a query whose rows are all known.
+        self.streams.is_enabled = not self._block.modes.replays or (was_enabled and not scrolls)
         self.streams.follows_settings = not self._block.autocommitting
         try:
             return self.run(sql, parameters)

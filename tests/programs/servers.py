@@ -84,7 +84,7 @@ class Nodes(LocalCluster):
         command = self.cli("serve", *([] if self.commit else ["--until-eof"]), "-c", path)
         if self.commit or 'storage = "disk"' not in path.read_text():
             return command
-        return [sys.executable, tiny_batches.__file__, *command[1:]]
+        return [sys.executable, "-P", tiny_batches.__file__, *command[1:]]
 
     def is_ready(self, node):
         return super().is_ready(node) if len(self.nodes) > 1 else self.connect(node).close() is None

@@ -60,6 +60,8 @@ def _create(
 ) -> None:
     if statement.if_not_exists and statement.table.name in transaction.dictionary.relation_names():
         return
+    # The session of an old snapshot may know a table without its newer NOT NULL constraints.
+    sources = {name: (one.id and transaction.dictionary.table_by_id(one.id)) or one for name, one in sources.items()}
     mark = transaction.savepoint()
     try:
         for text in plain_statements(statement, sources, transaction.dictionary, lambda: transaction.dictionary):

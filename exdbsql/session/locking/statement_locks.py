@@ -43,8 +43,9 @@ _COVER_UPDATED: Final = modes.NO_KEY_UPDATE | modes.FOR_UPDATE | modes.REPLACED
 _COVER_KEY_SHARE: Final = _COVER_UPDATED | modes.UPDATED | SHARED
 """The locks that conflict with all that KEY_SHARE conflicts with."""
 
+_SPACES: Final = 3
 _SMALL_SHARE: Final = 100
-"""A space does not escalate while it has less than one in so many of the permitted locks."""
+"""Once a transaction holds `_SPACES` times the locks that one space may have, a space escalates at this share of them."""
 _MOST_QUEUED: Final = 4096
 _LARGE_WRITER: Final = "", None
 """A key that orders the writers that escalate in a table. Each could otherwise take a lock that the other needs next."""
@@ -67,7 +68,7 @@ class StatementLocks(LockOwner):
         failed_run: the `run` whose queued lock has last caused an error.
     """
 
-    __slots__ = ("_key_count", "_most_keys", "_queue", "_queued_keys", "queued_by")
+    __slots__ = ("_expects_many", "_key_count", "_most_keys", "_queue", "_queued_keys", "queued_by")
 
     def __init__(self, manager: LockManager, engine: Engine, running: Cancellation) -> None:
         super().__init__(manager, engine, running)
@@ -78,7 +79,7 @@ class StatementLocks(LockOwner):
         self._queue: list[_Queued] = []
         self._key_count = self._queued_keys = 0
         self._most_keys = most_keys(engine)
-        self._has_left_locks = False
+        self._has_left_locks = self._expects_many = False
 
     @property
     def is_idle(self) -> bool:
@@ -111,10 +112,11 @@ class StatementLocks(LockOwner):
     def expect(self, count: int) -> None:
         """Announce the locks of many rows, so that a lock on all rows can replace them from the start."""
         if count > self._most_keys:
-            self._key_count += count
+            self._key_count, self._expects_many = self._key_count + count, True
 
     def _escalate(self, store: StoredTable, space: Space, keys: Collection[Any], mode: int) -> bool:
-        """Lock all keys of a space in the place of some, or return False. That for new keys still admits updates."""
+        """Lock all keys of a space in the place of some, or return False. Many new keys do not stop updates."""
+        is_expected, self._expects_many = self._expects_many, False
         if (
             space[0] == modes.EXCLUSION
             or mode == modes.PROBE
@@ -124,8 +126,10 @@ class StatementLocks(LockOwner):
         needs: list[Need] = [(space, [ALL], KEY_SHARE if mode == NEW_KEY else mode)]
         if abs(mode) & (modes.UPDATED | modes.REPLACED | modes.EXCLUSIVE):
             needs.insert(0, (("unique", space[1]), [_LARGE_WRITER], modes.EXCLUSIVE))
-        is_small = (len(self._held_keys(space, abs(mode))) + len(keys)) * _SMALL_SHARE < self._most_keys
-        if is_small and any(self._missing(store, *need) for need in needs):
+        count, most = len(self._held_keys(space, abs(mode))) + len(keys), self._most_keys
+        if is_expected or sum([len(one) for held in self._held.values() for one in held.values()]) > _SPACES * most:
+            count *= _SMALL_SHARE
+        if count <= most and any(self._missing(store, *need) for need in needs):
             return False
         return self.lock(needs, escalates=False)
 

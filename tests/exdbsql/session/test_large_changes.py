@@ -218,3 +218,19 @@ def test_a_savepoint_releases_the_lock_on_all_rows(connect):
     assert outcome(other, update + "100") == "55P03"
     con.execute("ROLLBACK TO a")
     assert [outcome(other, update + key) for key in ("1", "2")] == ["55P03", 1]
+
+
+@pytest.mark.parametrize("large", ["UPDATE log SET a = 1", "SAVEPOINT a;\nUPDATE t SET n = 0;\nROLLBACK TO a"])
+def test_a_small_change_after_a_large_one_locks_only_its_rows(connect, large):
+    run(connect(), f"{TABLES};\nINSERT INTO log SELECT id FROM t;\nBEGIN;\n{large};\nUPDATE t SET n = 0 WHERE id < 9")
+    assert outcome(connect(), "SET lock_timeout = 10;\nUPDATE t SET n = 1 WHERE id = 100") == 1
+
+
+def test_a_wait_for_a_partition_repeats_no_effect(connect):
+    con, other = connect(), connect()
+    run(other, f"{TABLES};\n{PARTITIONS};\nBEGIN;\nCREATE INDEX ON t0 (u)")
+    with ThreadPoolExecutor() as pool:
+        insert = blocked(pool, con, "INSERT INTO t VALUES (0, pg_try_advisory_lock(1)::int, 0)", other)
+        other.execute("COMMIT")
+        assert insert.result() == 1
+    assert outcome(con, "SELECT pg_advisory_unlock(1), pg_advisory_unlock(1)") == [(True, False)]

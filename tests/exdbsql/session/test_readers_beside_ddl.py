@@ -66,3 +66,11 @@ def test_a_conversion_that_fits_only_the_newest_rows_conflicts(sessions):
     commit(admin, "ALTER TABLE t ALTER v TYPE text")
     with pytest.raises(exdbsql.ConflictError):
         reader.execute("TABLE t")
+
+
+def test_a_copied_definition_has_the_newest_constraints(sessions):
+    admin, reader = sessions
+    commit(admin, "ALTER TABLE u ALTER v SET NOT NULL")
+    commit(reader, "TABLE u; CREATE TABLE copied (LIKE u)")
+    with pytest.raises(exdbsql.IntegrityError):
+        reader.execute("INSERT INTO copied VALUES (1, NULL)")
