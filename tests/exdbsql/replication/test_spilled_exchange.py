@@ -66,7 +66,7 @@ def test_a_commit_through_the_log_reads_its_local_rows_outside_the_lock(cluster,
     con = cluster.connect(0)
     con.execute("ALTER CLUSTER UPGRADE")
     con.session.engine.is_debug = False
-    for owner, name in (SpilledWrites, "batches"), (SpilledWrites, "parts"), (StagedBatch, "compare"):
+    for owner, name in (SpilledWrites, "batches"), (SpilledWrites, "parts"), (StagedBatch, "_compare"):
         monkeypatch.setattr(owner, name, watched(getattr(owner, name)))
     for sql in "BEGIN", "INSERT INTO r VALUES (1)", "INSERT INTO x SELECT generate_series(1501, 3000), 0", "COMMIT":
         con.execute(sql)
