@@ -46,10 +46,10 @@ class Installer(Protocol):
 
     @property
     def is_installing(self) -> bool:
-        """Whether tables hold rows that are not visible yet."""
+        """Whether tables hold rows that are not visible yet, or lack the dots of a large commit."""
 
     def complete_installation(self) -> None:
-        """Install the remaining rows and make all visible."""
+        """Install the remaining rows and dots, and make all visible."""
 
 
 class SchemaOwner(Protocol):
@@ -192,7 +192,7 @@ def _taken_over(database: SchemaOwner, made: Dictionary, table: Table) -> Stored
 
 
 def complete_installation(database: SchemaOwner) -> None:
-    """Complete the installation of a large exchange, before a DISTRIBUTED table changes."""
+    """Complete a large exchange and the dots of large commits, before a DISTRIBUTED table changes."""
     installer: Installer | None = getattr(database, "exchange", None)
     if installer is not None and installer.is_installing:
         installer.complete_installation()

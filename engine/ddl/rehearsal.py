@@ -122,7 +122,7 @@ class _Preparation:
         self._check = partial(check_ahead, database, tables.links, changes, known)
         self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
         self._new_indexes, self._attempts = tables.indexes, _MOST_PREPARATIONS
-        self._proofs_hold: Callable[[], bool] = bool
+        self._proofs_hold: Callable[[], bool] = lambda: False
         self._staged_for: object = None
 
     def renew(self, rehearsal: Rehearsal) -> None:

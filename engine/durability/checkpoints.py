@@ -124,7 +124,11 @@ class Checkpoints:
             return False
         if self.is_under_way or self._is_logging_parts() or self._space.is_futile():
             return False
-        return is_needed or self._schedule.has_flushed()
+        return is_needed or (not self._is_recording_dots() and self._schedule.has_flushed())
+
+    def _is_recording_dots(self) -> bool:
+        """A checkpoint would record the rest of a large commit's dots in one step."""
+        return bool((late := self._database.late_dots).runs and late.committers)
 
     def _is_logging_parts(self) -> bool:
         return (redo := self._database.redo) is not None and redo.is_logging_parts

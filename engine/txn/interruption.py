@@ -23,6 +23,8 @@ class Publisher(Protocol):
     memory_used: int
     tables_by_id: dict[int, StoredTable]
 
+    def record_late_dots(self) -> int: ...
+
 
 def finish_publication(
     database: Publisher,
@@ -53,6 +55,8 @@ def _finish(
         if type(writes) is not SpilledWrites or not store.is_on_disk:
             store.storage.apply_again(version, dict(writes.items()))
     apply_spilled(changes, version)
+    while dots and database.record_late_dots():  # A deletion gets a dot only if its row has one.
+        pass
     for store, made in dots:
         if store.distributed is not None:
             store.distributed.rebuild(made)

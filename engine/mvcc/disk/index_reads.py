@@ -20,6 +20,7 @@ from exdbsql.engine.mvcc.tables.storage import NEWEST, View
 
 _Found = tuple[bytes, Key, Any]
 """A position in an index, a key and its row."""
+_MOST_SKIPS: Final = 10_000
 _FEW_OWN: Final = 32
 _FEW_VALUES: Final = 100
 """More values bypass the cache of ranges."""
@@ -198,7 +199,7 @@ def _unwritten(
     columns: Columns,
 ) -> Iterator[Stretch]:
     """`Overlay.skips` remembers where the written rows at the start of the range end."""
-    skips = overlay.skips if overlay.indexed else {}
+    skips = overlay.skips if overlay.indexed else {} if isinstance(overlay.writes, dict) else overlay.writes.skips
     origin = (index, bounds, reverse, min(store.table.changed_at, snapshot))
     bounds, is_at_start = skips.get(origin, bounds), True
     for entries, keys, rows, rest in stretches(
@@ -208,5 +209,7 @@ def _unwritten(
         kept = [key not in written for key in keys]
         is_at_start = is_at_start and not any(kept)
         if is_at_start and rest is not None:
+            if len(skips) > _MOST_SKIPS:
+                skips.clear()
             skips[origin] = (bounds[0], rest) if reverse else (rest, bounds[1])
         yield Stretch([*compress(entries, kept)], [*compress(keys, kept)], [*compress(rows, kept)], rest)

@@ -83,7 +83,7 @@ class SpilledWrites(LargeWrites):
     def __init__(self, disk: Disk, store: StoredTable | None = None, is_empty: bool = True) -> None:
         self.disk, self.rows, self.deleted = disk, disk.new_space(), disk.new_space()
         self.row_count = self.deletions = self.size = self.widest = self.changes = 0
-        self.sample = KeySample()
+        self.sample, self.skips = KeySample(), {}
         self._highest = b""  # No key above it was ever written, which saves a load in key order all lookups.
         self._form: tuple[bytes, tuple[int, ...]] | None = None
         self._entries: list[SpilledEntries] = []
@@ -271,6 +271,7 @@ class SpilledWrites(LargeWrites):
             self._last = batch
 
     def discard(self, keys: Sequence[Key]) -> None:
+        self.skips = {}
         for at in range(0, len(keys), BATCH_KEYS):
             self._change([], [], (), (), keys[at : at + BATCH_KEYS])
 
@@ -325,7 +326,7 @@ class SpilledWrites(LargeWrites):
             spaces = self.rows, self.deleted, *(one.space for one in self._entries)
             self._unchanged.update({space.number: space for space in spaces})
         other = copy(self)
-        other.staged, other.proofs = None, {}
+        other.staged, other.proofs, other.skips = None, {}, {}
         other.sample = KeySample(self.sample.threshold, self.sample.keys)
         other._replace_spaces(KeySpace.pinned)
         return other

@@ -30,6 +30,9 @@ _MOST_LISTED: Final = 100_000
 class LargeWrites(BatchedMapping[Row | None], MutableMapping[Key, Row | None]):
     """What readers need of a buffer that has spilled. :mod:`.spill.spilled_writes` implements it."""
 
+    skips: dict[object, Any]
+    """Stands for `Overlay.skips`."""
+
     @abstractmethod
     def held(self, keys: Collection[Key]) -> dict[Key, Row | None]:
         """Return the writes of those keys that have one."""

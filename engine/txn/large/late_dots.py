@@ -30,6 +30,7 @@ class LateDots:
         self.committers: set[object] = set()
         self.runs: deque[tuple[Dots, DotRun, dict[int, int]]] = deque()
         self._rest: Iterator[tuple[Key, Dot]] | None = None
+        self._is_assigning = False
 
     def record(self, dots: Dots, made: KeyDots | DotRun) -> None:
         """Like `Dots.record`."""
@@ -57,12 +58,14 @@ class LateDots:
             return 0
         dots, run, before = self.runs[0]
         rest, self._rest = self._rest or dots.listed(run), None
-        dots.storage.repair()
+        if self._is_assigning:  # The last step was interrupted.
+            dots.storage.repair()
         if made := dict(islice(rest, STEP_DOTS)):
             present = zip(made, dots.get_many(list(made)), strict=True)
             keys = [key for key, dot in present if dot is None or covers(before, dot)]
+            self._is_assigning = True
             dots.assign(keys, [made[key] for key in keys])
-            self._rest = rest
+            self._rest, self._is_assigning = rest, False
         else:
             self.runs.popleft()
         return len(made) or 1

@@ -44,8 +44,9 @@ _COVER_KEY_SHARE: Final = _COVER_UPDATED | modes.UPDATED | SHARED
 """The locks that conflict with all that KEY_SHARE conflicts with."""
 
 _SPACES: Final = 3
+"""A transaction may hold so many times the locks of one space."""
 _SMALL_SHARE: Final = 100
-"""Once a transaction holds `_SPACES` times the locks that one space may have, a space escalates at this share of them."""
+"""Beyond that, and after `expect`, the limit of a space is divided by this number."""
 _MOST_QUEUED: Final = 4096
 _LARGE_WRITER: Final = "", None
 """A key that orders the writers that escalate in a table. Each could otherwise take a lock that the other needs next."""

@@ -169,6 +169,15 @@ def test_a_range_passes_each_replaced_row_only_a_few_times(connect, monkeypatch,
     assert sum(counts) < 20_000
 
 
+def test_a_consumed_queue_is_not_read_again_until_a_rollback(connect, monkeypatch):
+    first, counts, held = "SELECT id FROM t ORDER BY id LIMIT 1", [], SpilledWrites.held
+    run(con := connect(), f"{TABLES};\nBEGIN;\nSAVEPOINT a;\nDELETE FROM t WHERE id < 1900", 2000)
+    monkeypatch.setattr(SpilledWrites, "held", lambda writes, keys: counts.append(len(keys)) or held(writes, keys))
+    assert [outcome(con, first) for _ in range(10)] == [[(1900,)]] * 10
+    assert sum(counts) < 8000
+    assert outcome(con, f"ROLLBACK TO a;\n{first}") == [(1,)]
+
+
 def blocked(pool, connection, sql, observer):
     """Start a statement, and return its future once it waits for a lock."""
     future = pool.submit(outcome, connection, sql)
