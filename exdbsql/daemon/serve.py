@@ -35,6 +35,7 @@ from exdbsql.daemon.patient_imports import patient_imports
 from exdbsql.database.database import Database
 from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
+from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.engine.log.unapplied import describe
 from exdbsql.schema.base.collector import short_collections
 from exdbsql.schema.errors import Error
@@ -290,6 +291,7 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
     )
     if budget is not None:
         database.watch.budget = MemoryBudget(database.engine, budget)
+        database.engine.disk.add_ticker(Ticker("memory", database.watch.budget.tick, database.engine.supervisor))
     return database
 
 

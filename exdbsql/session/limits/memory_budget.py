@@ -15,7 +15,7 @@ from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.allocator import release_free_memory
 from exdbsql.schema.base.caches import evict_caches
 from exdbsql.schema.base.collector import collect_all
-from exdbsql.session.limits.process_memory import resident_bytes
+from exdbsql.session.limits.process_memory import IS_MEASURABLE, resident_bytes
 
 log = logging.getLogger("exdbsql.service")
 
@@ -83,10 +83,8 @@ class MemoryBudget:
             resident = resident_bytes()
             self._release_at = now + _RELEASE_PAUSE_S + (thread_time() - started) * _PAUSE_PER_WORK
         elif resident > self._full_bytes and now >= self._trim_at:  # memory that is already free must refuse no write
-            started = thread_time()
-            release_free_memory()
+            self._trim(now)
             resident = resident_bytes()
-            self._trim_at = now + _TRIM_PAUSE_S + (thread_time() - started) * _PAUSE_PER_WORK
         reusable = self._reusable_bytes(resident)
         self._has_much_reusable = reusable > self._total_bytes * _MUCH_REUSABLE
         if resident <= self._full_bytes:
@@ -103,6 +101,17 @@ class MemoryBudget:
                 self._total_bytes // 2**20,
             )
         return resident
+
+    def tick(self) -> bool:
+        """`enforce` runs only while there are sessions, but a node that catches up frees much memory without any."""
+        if IS_MEASURABLE and resident_bytes() > self._full_bytes and (now := monotonic()) >= self._trim_at:
+            self._trim(now)
+        return False
+
+    def _trim(self, now: float) -> None:
+        started = thread_time()
+        release_free_memory()
+        self._trim_at = now + _TRIM_PAUSE_S + (thread_time() - started) * _PAUSE_PER_WORK
 
     def _reusable_bytes(self, resident: int) -> int:
         """Take a sample, and estimate the memory that removed rows have left free within the process."""

@@ -46,6 +46,17 @@ def test_the_limits_follow_from_the_configuration(tmp_path, keys, rows, statemen
         assert database.watch.default_work_memory(rows) == statements
 
 
+@pytest.mark.rocksdb
+def test_a_node_without_sessions_returns_free_memory(tmp_path, monkeypatch):
+    with open_configured(load_config(write_config(tmp_path, 'memory = "1000MB"'))) as database:
+        eventually(lambda: not database.watch.is_running)
+        calls = []
+        monkeypatch.setattr(memory_budget, "resident_bytes", lambda: 900 * MB)
+        monkeypatch.setattr(memory_budget, "release_free_memory", lambda: calls.append(1))
+        database.engine.disk.new_space().write([(b"key", b"value")])
+        eventually(lambda: calls)
+
+
 def test_a_wrong_share_names_its_key(tmp_path):
     with pytest.raises(exdb.InterfaceError, match="database.memory: expected a percentage"):
         load_config(write_config(tmp_path, 'memory = "lots"'))
