@@ -141,13 +141,22 @@ class StagingMachine(SummaryMachine):
 class RehearsingMachine(StagingMachine):
     """Each node stages and checks the rows of a plan on the shared `_board` after some entry, or never."""
 
-    schema = StagingMachine.schema + "CREATE INDEX ON pet (owner); CREATE INDEX ON person (name);"
+    schema = StagingMachine.schema + (
+        "CREATE INDEX ON pet (owner); CREATE INDEX ON person (name); CREATE TABLE tag (id int PRIMARY KEY, n int UNIQUE);"
+    )
 
     level = large_rows.ROW_PIECES
 
     def __init__(self, node_id):
         super().__init__(node_id)
         self.rehearsed = 0
+
+    def _transfer(self, transaction, rng):
+        """Rivals also take one unique value under different keys."""
+        if rng.random() < 0.5:
+            return super()._transfer(transaction, rng)
+        tag = f"INSERT INTO tag SELECT {rng.getrandbits(30)}, count(*) FROM tag"
+        return self._run(transaction, tag)
 
     def _announce(self, transaction, stage):
         resolved = transaction.catalog and resolve(self.engine, transaction, transaction.catalog)
