@@ -81,6 +81,7 @@ def test_the_data_travels_before_the_commit(tmp_path: Path, monkeypatch: pytest.
         assert (size < BYTES / 100) == early, "the commit itself is small"
         assert rows(con, "SELECT table_digest('t')") == rows(other, "SELECT table_digest('t')")
         assert parts_at(made, 0) == parts_at(made, 1) == 0
+        eventually(lambda: other.info().rtrans_commit)  # The count follows the publication.
         assert other.info().rtrans_commit == 1, "a part is no transaction"
 
 
