@@ -8,7 +8,7 @@ From feature level 4, a further field can ask the history to list its keys.
 A node decodes parts as they arrive. The result is a cache, which it makes again after a restart or a snapshot.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from itertools import islice
@@ -31,7 +31,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import Staged, TableWrites, WriteSet
 from exdbsql.replication.large_rows import Joiner
 from exdbsql.replication.peer_builds import POLL_S
-from exdbsql.replication.stages import Stage
+from exdbsql.replication.stages import Stage, discarded_conflict
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.errors import ProtocolError
@@ -159,9 +159,11 @@ class IncomingRows:
         self._decode_to(stage, len(stage.parts))
         return self._writes
 
-    def await_all(self, stage: Stage, count: int) -> Steps[None]:
+    def await_all(self, stage: Stage, count: int, is_open: Callable[[], bool]) -> Steps[None]:
         """Decode the parts that a rehearsal needs, and wait for those that this node has yet to apply."""
         while self._decoded < count:
+            if not is_open():  # It was discarded, or a snapshot has replaced it.
+                raise discarded_conflict()
             if self._decoded not in stage.parts:
                 sleep(POLL_S)
             self._decode_to(stage, self._decoded + 1)

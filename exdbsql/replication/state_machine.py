@@ -379,7 +379,9 @@ class ReplicatedStateMachine:
         def rows_of(stage_id: bytes, count: int) -> Mapping[int, Writes]:
             if (stage := self.stages.by_id.get(stage_id)) is None:
                 raise discarded_conflict()
-            rehearsal.run("receiving rows", 0, (rows := self._rows_of(stage)).await_all(stage, count))
+            rows = self._rows_of(stage)
+            steps = rows.await_all(stage, count, lambda: self.stages.by_id.get(stage_id) is stage)
+            rehearsal.run("receiving rows", 0, steps)
             return rows.decode_all(stage)
 
         rehearsals.rehearse_plan(self._engine, self._parts, rows_of, plan, rehearsal)

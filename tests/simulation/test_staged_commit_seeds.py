@@ -222,6 +222,20 @@ def test_staged_commits_are_atomic_and_certified(seeds):
     assert sum(node.machine.staged_commits for world in worlds for node in world.nodes if node.up)
 
 
+def test_a_rehearsal_stops_waiting_for_a_stage_that_is_gone():
+    machine, stage_id, steps = StagingMachine(0), bytes(16), []
+    stages, transaction = machine.replication.log.stages, machine.engine.begin()
+    stages.add(1, stage_id, 0, next(staged_rows.OutgoingRows(transaction).parts()))
+
+    def discard():
+        steps.append(stages.by_id.pop(stage_id, None))
+        assert len(steps) == 1
+
+    plan = staged_plan_of(transaction, None, (stage_id, 2))
+    with pytest.raises(Error, match="were discarded"):
+        machine.replication.log.rehearse(plan, Rehearsal(Builds(), machine.engine.commit_lock, discard))
+
+
 def rehearsing():
     return {
         "machine": type("RehearsingMachine", (RehearsingMachine,), {"_board": {}}),
