@@ -318,7 +318,8 @@ def _spilled_violation(
     for batch in writes.batches() if part is None else (part,):
         values = {key: index.verify(row) for key, row in yielding(batch.items()) if row is not None}
         values = {key: value for key, value in values.items() if index.unique and not index.is_null(value)}
-        if not values or (store.newest(next(iter(values))) and _are_kept(store, index, values, [*values.values()])):
+        # The replaced rows may be much wider than the new ones, so they are read one at a time.
+        if all((old := store.newest(key)) and index.value_of(old) == value for key, value in values.items()):
             continue
         if (may_repeat and writes.entries(index).repeats_any(values.values())) or store.may_contain(
             index, values.values()

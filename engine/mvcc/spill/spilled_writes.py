@@ -363,7 +363,7 @@ class SpilledWrites(LargeWrites):
         self._entries, self._last, self.staged = [], {}, None
         self.forget_proofs()
 
-    # Logs and checkpoints
+    # Logs
 
     def parts(self) -> Iterator[bytes]:
         """Yield the writes as parts of about `PART_BYTES` at most, or of one larger row."""
@@ -384,23 +384,6 @@ class SpilledWrites(LargeWrites):
             self._change(stored_keys, datas, rows, list(map(unpack_tuples, deleted)))
         except (TypeError, ValueError, IndexError) as problem:
             raise ProtocolError(f"invalid part of a large commit: {problem}") from problem
-
-    def saved_state(self) -> list[Any]:
-        """Describe the writes, for a copy of the disk that is saved before their next change."""
-        self.thaw()
-        figures = self.row_count, self.deletions, self.size, self._highest
-        return [self.rows.number, self.deleted.number, self._form, figures, self.sample.threshold, [*self.sample.keys]]
-
-    @staticmethod
-    def open_saved(disk: Disk, state: Sequence[Any]) -> "SpilledWrites":
-        """The inverse of `saved_state`, on a restored disk."""
-        rows, deleted, form, figures, *sample = state
-        writes = SpilledWrites(disk)
-        writes.rows, writes.deleted, writes.sample = disk.space(rows), disk.space(deleted), KeySample(*sample)
-        writes.row_count, writes.deletions, writes.size, writes._highest = figures
-        if form is not None:
-            writes._use_form(*form)
-        return writes
 
 
 def _replacing(old: Iterable[bytes], new: Iterable[tuple[bytes, bytes]]) -> list[tuple[bytes, bytes | None]]:

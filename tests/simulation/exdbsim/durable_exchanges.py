@@ -97,7 +97,7 @@ class ReplayLedger(DotLedger):
             self._of_row[place].remove(dot)
         super()._changed(node, engine, store, key, former, made_here=made_here)
         if made is not None and made_here:
-            made[place] = store.distributed.storage.by_key[key]  # type: ignore[union-attr]
+            made[place] = store.distributed.storage.by_key[key]
 
     def _check(self, node: int, store: StoredTable, keys: Any) -> None:
         if node not in self._starting:
