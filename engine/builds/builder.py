@@ -180,10 +180,11 @@ class Completion(Builder):
 
     def __init__(self, builds: Builds) -> None:
         super().__init__()
-        builds.is_closed = True
         self._builds = Builds()
-        with builds.lock:
-            self._builds.kept = builds.take()
+        self._builds.kept = builds.take()  # first, because a rehearsal that sees `is_closed` releases what is left
+        builds.is_closed = True
+        with builds.lock:  # waits for a running step
+            pass
 
     def close(self) -> None:
         """Release the builds that were not needed."""

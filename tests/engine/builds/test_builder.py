@@ -1,6 +1,7 @@
 """A build that follows commits ends like one that starts from the final rows (R15)."""
 
 import gc
+from contextlib import contextmanager
 from functools import partial
 from itertools import count
 from random import Random
@@ -335,3 +336,19 @@ def test_work_pauses_only_while_others_commit(indexing, monkeypatch):
     paced.pause()
     paced.pause()
     assert len(pauses) == 1
+
+
+def test_a_rehearsal_that_ends_at_the_claim_does_not_release_the_builds():
+    builds, closed = Builds(), []
+    builds.kept = [SimpleNamespace(build=SimpleNamespace(close=lambda: closed.append(1)))]
+
+    @contextmanager
+    def after_the_rehearsal():
+        builds.close()
+        yield
+
+    builds.lock = after_the_rehearsal()
+    completion = Completion(builds)
+    assert not closed
+    completion.close()
+    assert closed
