@@ -83,6 +83,8 @@ def run(command: list[str]) -> None:
     """Be `python -c CODE`, `python -m MODULE`, `python FILE` or a script beside python."""
     if Path(command[0]).name.startswith("python"):
         del command[0]
+    if has_safe_path := command[0] == "-P":
+        del command[0]
     code, file, place = "", "<string>", ""
     if command[0] == "-c":
         code = command.pop(1)
@@ -96,7 +98,8 @@ def run(command: list[str]) -> None:
             file, place = command[0], str(Path(command[0]).resolve().parent)
         code = Path(file).read_text(encoding="utf-8")
     sys.argv = command
-    sys.path.insert(0, place)
+    if not has_safe_path:
+        sys.path.insert(0, place)
     main = ModuleType("__main__")
     if file != "<string>":
         main.__file__ = file
