@@ -161,7 +161,7 @@ def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Te
         table_locks=Lazy(
             partial(_table_locks, bound, [*context.tables.values()], locked_tables(context), database.dictionary)
         ),
-        partition_locks=_partition_locks(bound, context, database, calls_volatile),
+        partition_locks=_partition_locks(bound, context, database),
         routes_rows=any(one.row.table.partition_key and not isinstance(one, Delete) for one in bound.changes),
         batch=fast_path(compile_batch, bound, len(context.slots), database),
         is_restartable=Lazy(partial(is_restartable, bound)),
@@ -368,21 +368,12 @@ def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], 
     return frozenset(lock for lock in locks if lock[0] > 0)  # temporary tables have negative ids
 
 
-def _partition_locks(
-    bound: BoundStatement, context: StatementContext, database: Catalog, calls_volatile: bool
-) -> Sequence[LocksOf]:
+def _partition_locks(bound: BoundStatement, context: StatementContext, database: Catalog) -> Sequence[LocksOf]:
     if not any(table.partition_key for table in context.tables.values()):
         return ()
     modes = {table.name: ROW_SHARE_LOCK for table in locked_tables(context)}
     modes |= {one.row.table.name: ROW_EXCLUSIVE_LOCK for one in bound.changes if not isinstance(one, Insert)}
-    locks = partition_locks(parts := evaluated_parts(bound), database, modes)
-    # A partition that is locked late can restart the statement, which would repeat effects that no rollback undoes.
-    if calls_volatile or bound.has_triggers or volatile_functions(parts) - {"nextval", "clock_timestamp"}:
-        routed = [one.row.table for one in _table_changes(bound) if not isinstance(one, Delete)]
-        tables = with_partitions(database.dictionary, routed)
-        whole = frozenset((table.id, ROW_EXCLUSIVE_LOCK) for table in tables if not table.is_temporary)
-        locks.append(lambda _: whole)
-    return locks
+    return partition_locks(evaluated_parts(bound), database, modes)
 
 
 def _changed(bound: BoundStatement) -> list[tuple[str, bool]]:

@@ -4,6 +4,8 @@ The DDL must get its lock unless the writer's transaction has used that partitio
 """
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
@@ -14,6 +16,8 @@ from exdbsql.engine.ddl import truncation
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
 from exdbsql.session.locking.lock_owner import LockOwner
 from exdbsql.session.transactions import statement_restart
+
+from ..exdbsql.real_nodes import nodes
 
 SETUP = (
     "CREATE TABLE p (k int, v int) PARTITION BY LIST (k)",
@@ -28,6 +32,17 @@ WRITES = (
 )
 
 
+@contextmanager
+def sessions(in_cluster):
+    with TemporaryDirectory() as folder:
+        if in_cluster:
+            with nodes(Path(folder), (1, 1, 1), "") as cluster:
+                yield cluster.connect(1), cluster.connect(2)
+        else:
+            with exdbsql.connect(folder) as admin, exdbsql.connect(folder) as con:
+                yield admin, con
+
+
 def run_seed(seed, monkeypatch):
     rng, sums, marks, used, lock = Random(seed), [0] * 3, [1] * 3, set(), LockOwner.lock_weakly
     held = set()
@@ -36,6 +51,7 @@ def run_seed(seed, monkeypatch):
         k, mark = rng.randrange(3), rng.randrange(1, 100)
         trigger = f"CREATE OR REPLACE TRIGGER t BEFORE INSERT ON p{k} FOR EACH ROW EXECUTE FUNCTION mark({mark})"
         sql = rng.choice((f"TRUNCATE p{k}", f"CREATE INDEX ON p{k} (v)", trigger))
+        admin.execute(f"SET lock_timeout = {20 if k in used else 30_000}")
         try:
             admin.execute(sql)
         except exdbsql.OperationalError as error:
@@ -50,9 +66,7 @@ def run_seed(seed, monkeypatch):
         return lock(owner, wanted)
 
     with (
-        TemporaryDirectory() as folder,
-        exdbsql.connect(folder) as admin,
-        exdbsql.connect(folder) as con,
+        sessions(in_cluster=seed % 2) as (admin, con),
         ThreadPoolExecutor(1) as other_thread,
         monkeypatch.context() as patch,
     ):
@@ -60,7 +74,11 @@ def run_seed(seed, monkeypatch):
         patch.setattr(LockOwner, "lock_weakly", lock_after_ddl)
         for one in admin, con:
             one.autocommit = True
-            for setting in "row_locks = wait", "lock_timeout = 1", "default_transaction_isolation = 'read committed'":
+            for setting in (
+                "row_locks = wait",
+                "read_consistency = current",
+                "default_transaction_isolation = 'read committed'",
+            ):
                 one.execute(f"SET {setting}")
         for sql in SETUP:
             admin.execute(sql)
@@ -91,4 +109,4 @@ def test_seeds(seeds, monkeypatch):
 def test_a_broken_rule_is_found(monkeypatch, rule, broken):
     monkeypatch.setattr(statement_restart, rule, broken)
     with pytest.raises((AssertionError, exdbsql.ConflictError, exdbsql.InternalError)):
-        test_seeds(range(20), monkeypatch)
+        test_seeds(range(0, 40, 2), monkeypatch)

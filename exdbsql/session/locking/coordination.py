@@ -339,9 +339,9 @@ class SessionCoordination(SessionLocks):
             with suppress(ClusterError):
                 self._reach_leader()
 
-    def undo_effects(self) -> None:
+    def undo_effects(self, kept: int = 0) -> None:
         """Also return to the earlier session-level advisory locks."""
-        super().undo_effects()
+        super().undo_effects(kept)
         while self._owed:
             lock, difference = self._owed.popitem()
             count = self.advisory[lock] + difference

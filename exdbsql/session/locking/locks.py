@@ -120,9 +120,9 @@ class SessionLocks(StatementLocks):
         else:
             self.ordered.run(None, None, work, transaction)
 
-    def undo_effects(self) -> None:
-        """Undo the `effects` before a new attempt."""
-        while self.effects:
+    def undo_effects(self, kept: int = 0) -> None:
+        """Undo all but the first `kept` of the `effects`, before a new attempt."""
+        while len(self.effects) > kept:
             self.effects.pop()()
 
     def share(self, transaction: Transaction, store: StoredTable, keys: Collection[Key]) -> None:

@@ -81,13 +81,13 @@ def run_routing(
             locks.settle()  # A rollback would drop the queued locks of earlier statements.
             raise DefinitionsChanged
 
-    outer, notifications = given.lock_leaf, len(locks.notifications.pending)
+    outer, effects = given.lock_leaf, len(locks.effects)
     position = None if block.autocommitting and not locks.in_routine else block.position(transaction, NO_LOCKS)
     try:
         given.lock_leaf = lock_leaf
         return call(transaction, values)
     except DefinitionsChanged:
-        locks.notifications.rollback_to(notifications)
+        locks.undo_effects(effects)
         if position is not None:
             block.go_back(transaction, NamedSavepoint("", *position[:-1], locks.mark()))
         raise
