@@ -278,8 +278,11 @@ def index_violation(
     store: StoredTable, index: Index, writes: Mapping[Key, Row | None], part: Mapping[Key, Row | None] | None = None
 ) -> IntegrityError | None:
     """Like `newest_violation` for one index, but the error of an expression is raised."""
-    if part is None and type(writes) is SpilledWrites and writes.is_proven(index.name):
-        return None
+    if part is None and type(writes) is SpilledWrites:
+        if writes.is_proven(index.name):
+            return None
+        if (batch := writes.rejected.pop(index.name, None)) and (error := index_violation(store, index, writes, batch)):
+            return error
     if isinstance(index, ExclusionIndex):
         if type(writes) is SpilledWrites:
             clash = exclusions.spilled_clash(index, writes, writes if part is None else part)

@@ -130,8 +130,12 @@ def violation_of(
     children = written.get(reference.child, {})
     checked = written if part is None else dict([part])
     for store in reference.child, reference.parent:
-        if type(writes := checked.get(store)) is SpilledWrites and writes.is_proven(subject_of(reference)):
-            checked = {**checked, store: {}}
+        if type(writes := checked.get(store)) is SpilledWrites:
+            batch = writes.rejected.pop(subject_of(reference), None)
+            if batch and (error := violation_of(reference, written, waived, (store, batch), runs_again=runs_again)):
+                return error
+            if writes.is_proven(subject_of(reference)):
+                checked = {**checked, store: {}}
     is_made = _made_values(reference, written.get, waived)
     for batch in batches_of(checked.get(reference.child, {})) if reference.whole is None else ():
         for value in _new_orphans(reference, batch, written, is_made):
@@ -188,7 +192,7 @@ def _new_orphans(
     for key, row in batch.items() if is_gone else ():
         if row is None or (value := read(row)) not in is_gone:
             continue
-        if is_gone[value]:
+        if is_gone[value] or not _may_be_referenced(reference, value):
             yield value
         elif (before := reference.child.newest(key)) is None or read(before) != value:
             if added is None:
@@ -197,6 +201,11 @@ def _new_orphans(
                 added.subtract(filter(is_gone.__contains__, map(read, former)))
             if added[value] > 0:
                 yield value
+
+
+def _may_be_referenced(reference: Reference, value: Value) -> bool:
+    """Return False if it is quick to tell that no committed row references a value."""
+    return bool(reference.child.count() if reference.children is None else reference.newest_children({value: None}))
 
 
 def _gone(reference: Reference, parents: Writes, is_made: Callable[[Value], bool]) -> dict[Value, bool]:

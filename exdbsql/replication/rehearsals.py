@@ -48,7 +48,7 @@ HAND_OVER_S: Final = 0.00005
 """Locks are not fair, so a thread that waits for the commit lock needs a pause between two parts."""
 
 MOST_WRITTEN: Final = 100_000
-PLAN_BYTES: Final = 4 << 20
+PLAN_BYTES: Final = 32 << 20
 """A plan lists the keys that its transaction writes in rewritten tables. Above these limits it is not announced."""
 
 

@@ -455,7 +455,7 @@ class Replication:
             transaction.commit()
             return
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
-        large: ExitStack | None = None
+        large = logged = None
         try:
             self.require_quorum()
             if locks is not None and locks.epoch is not None and self.node.feature_level < LOCK_EPOCHS:
@@ -480,21 +480,7 @@ class Replication:
                     run_cancellable(transaction, work)
                 prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
                 command = self._command_of(token, prepared, transaction, ahead)
-            if len(command) > large_rows.ROW_LIMIT:
-                large_rows.check_commit(prepared)
-            if len(command) > _UNTESTED_BYTES:
-                self._require_room_for(prepared, len(command))
-            if sent is not None:
-                command = with_notifications(sent, command)
-            if prepared.local_reads and self.node.feature_level >= STORED_READS:
-                prepared.stored_reads = reads_to_wire(prepared.local_reads)
-            if self.storage is not None and prepared.needs_record:
-                self.storage.keep_prepared(token, prepared)
-                if large is not None and (redo := self._engine.redo) is not None:  # for the record of the outcome
-                    logged.enter_context(redo.parts_ahead(prepared.kept_changes, self._engine.commit_lock))
-                command = with_local_writes(self._take_place(token), token, command)
-            if len(command) > ENTRY_BYTES and self._may_stage(len(command) > COMMAND_LIMIT):
-                command = self._stages.shorten(token, command)
+            command = self._complete_command(token, prepared, command, sent, logged)
         except BaseException:  # an interrupt too: nothing has been proposed
             transaction.rollback()
             self._settle(token, committed=False)
@@ -514,6 +500,27 @@ class Replication:
                 self.log.early.drop(ahead)
             raise outcome
         self._settle(token, committed=True)
+
+    def _complete_command(
+        self, token: bytes, prepared: PreparedCommit, command: bytes, sent: Sent | None, logged: ExitStack | None
+    ) -> bytes:
+        """Check the size of a command, add its notifications, and record the node-local part of its commit."""
+        if len(command) > large_rows.ROW_LIMIT:
+            large_rows.check_commit(prepared)
+        if len(command) > _UNTESTED_BYTES:
+            self._require_room_for(prepared, len(command))
+        if sent is not None:
+            command = with_notifications(sent, command)
+        if prepared.local_reads and self.node.feature_level >= STORED_READS:
+            prepared.stored_reads = reads_to_wire(prepared.local_reads)
+        if self.storage is not None and prepared.needs_record:
+            self.storage.keep_prepared(token, prepared)
+            if logged is not None and (redo := self._engine.redo) is not None:  # for the record of the outcome
+                logged.enter_context(redo.parts_ahead(prepared.kept_changes, self._engine.commit_lock))
+            command = with_local_writes(self._take_place(token), token, command)
+        if len(command) > ENTRY_BYTES and self._may_stage(len(command) > COMMAND_LIMIT):
+            command = self._stages.shorten(token, command)
+        return command
 
     def _require_room(self, transaction: Transaction, size: int = 0) -> None:
         """Raise 53100 before the first part of a commit enters the log. Its `size` is stored twice."""

@@ -72,6 +72,7 @@ class SpilledWrites(LargeWrites):
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject.
+        rejected: for each check that has failed on the origin, the batch at which it did.
         open_generation: the first step of their application, once their commit has decided on it.
     """
 
@@ -88,6 +89,7 @@ class SpilledWrites(LargeWrites):
         self._form: tuple[bytes, tuple[int, ...]] | None = None
         self._entries: list[SpilledEntries] = []
         self.proofs: dict[object, Proof] = {}
+        self.rejected: dict[object, Writes] = {}
         self._read_by: WeakKeyDictionary[Index, None] = WeakKeyDictionary()  # shared with the copies
         self._last: Writes = {}  # The checks of a statement read the batch that it has just written.
         self._unchanged: dict[int, KeySpace] = {}  # Copies share the writable handles until the first change.

@@ -2,7 +2,8 @@
 
 A *proof* says that one check of the commit passes. It makes the check in batches, and then follows the changes of the
 tables that the check reads. Any change that could matter voids it. Without a proof, the commit makes the whole check, so
-only the commit reports errors, and a proof changes no outcome (R2).
+only the commit reports errors, and a proof changes no outcome (R2). On the origin, that check begins with the batch
+that has failed here, so a failing commit is short too.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
@@ -109,10 +110,10 @@ class Proof:
 
 
 class _Proofs:
-    """The proofs of one commit, whose tables are those of `version`."""
+    """The proofs of one commit."""
 
-    def __init__(self, database: "EngineState", version: int) -> None:
-        self._database, self._version = database, version
+    def __init__(self, database: "EngineState", known: Known) -> None:
+        self._database, self._version, self._is_origin = database, known.version, known.snapshot is not None
         self._proofs: dict[Proof, SpilledWrites] = {}
 
     def prove(self, writes: SpilledWrites, check: Check) -> Steps[None]:
@@ -133,6 +134,8 @@ class _Proofs:
             if not is_accepted or (check.scans and not check.accepts(batch)):
                 del self._proofs[proof]
                 proof.close()
+                if self._is_origin:
+                    writes.rejected[check.subject] = batch
                 return
             self.catch_up()
             yield len(batch)
@@ -156,7 +159,7 @@ def check_ahead(
     rehearsal: Rehearsal,
 ) -> Callable[[], bool]:
     """Prove what can be proven of the spilled writes among `written`. Return `_Proofs.catch_up`."""
-    proofs = _Proofs(database, known.version)
+    proofs = _Proofs(database, known)
     reserved: dict[StoredTable, SpilledReservations] = {}
     for store, writes in written.items():
         if type(writes) is SpilledWrites:

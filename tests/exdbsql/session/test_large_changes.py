@@ -235,6 +235,29 @@ def test_a_small_change_after_a_large_one_locks_only_its_rows(connect, large):
     assert outcome(connect(), "SET lock_timeout = 10;\nUPDATE t SET n = 1 WHERE id = 100") == 1
 
 
+@pytest.mark.parametrize("constraint", ["FOREIGN KEY (a) REFERENCES t", "UNIQUE (b)"])
+def test_a_failing_commit_finds_its_violation_outside_the_commit_lock(connect, monkeypatch, constraint):
+    con, batches, is_locked = connect(), SpilledWrites.batches, []
+    run(con, f"{TABLES};\nALTER TABLE log ADD {constraint} INITIALLY DEFERRED;\nBEGIN")
+    run(con, "INSERT INTO log SELECT g, least(g, 100) FROM generate_series(1, 101) g")
+    lock = con.session.coordination.database.engine.commit_lock
+    monkeypatch.setattr(SpilledWrites, "batches", lambda writes: is_locked.append(lock.locked()) or batches(writes))
+    assert outcome(con, "COMMIT") in ("23503", "23505")
+    assert set(is_locked) == {False}
+
+
+def test_a_change_with_triggers_waits_only_for_its_partition(connect):
+    con, other = connect(), connect()
+    trigger = f"{LOGGING}CREATE TRIGGER a BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION f()"
+    run(other, f"{TABLES};\n{PARTITIONS};\n{trigger};\nBEGIN;\nTRUNCATE t0")
+    assert outcome(con, "INSERT INTO t VALUES (-1, 0, 1, gen_random_uuid())") == 1
+    with ThreadPoolExecutor() as pool:
+        insert = blocked(pool, con, "INSERT INTO t VALUES (-2, 0, 1), (-3, 0, 0)", other)
+        other.execute("COMMIT")
+        assert insert.result() == 2
+    assert outcome(con, "SELECT b FROM log") == [(-1,), (-2,), (-3,)]
+
+
 def test_a_wait_for_a_partition_repeats_no_effect(connect):
     con, other = connect(), connect()
     run(other, f"{TABLES};\n{PARTITIONS};\nBEGIN;\nCREATE INDEX ON t0 (u)")
