@@ -250,8 +250,17 @@ def altered_by(
         if own or not action.is_shared:
             altered.fill(own)
     if own:
-        move_writes(transaction, previous.store, altered.store, change, _still_deferred(action, transaction, altered))
+        unchecked = _still_deferred(action, transaction, altered) | _unaffected_indexes(action)
+        move_writes(transaction, previous.store, altered.store, change, unchecked)
     return altered
+
+
+def _unaffected_indexes(action: Action) -> set[str]:
+    """The plain unique indexes whose values an action keeps. Earlier statements have checked the own rows."""
+    kept = checked_indexes(action.made, action.new)
+    if not only_renames(action.statement):
+        kept &= checked_indexes(action.before, action.old)
+    return {index.name for index in kept.difference(_reading_computed(action, kept)) if index.is_plain}
 
 
 def _still_deferred(action: Action, transaction: "Transaction", altered: AlteredTable) -> frozenset[str]:

@@ -26,7 +26,7 @@ def move_writes(
     old: StoredTable,
     private: StoredTable,
     change: RowChange | None,
-    deferred: Container[str],
+    unchecked: Container[str],
 ) -> None:
     """Repeat the writes to `old` in a private table with the same keys, and apply `check_indexes`."""
     former = transaction.by_table.get(old) or Overlay(old)
@@ -38,7 +38,7 @@ def move_writes(
         for batch in batches_of(own):
             moved.put_many(dict(moved_writes(old, private, batch, change)))
             give_way()
-    check_indexes(moved, transaction.snapshot, deferred)
+    check_indexes(moved, transaction.snapshot, unchecked)
 
 
 def rewrite_rows(
@@ -75,10 +75,10 @@ def rewrite_rows(
     check_indexes(moved, transaction.snapshot, deferred)
 
 
-def check_indexes(overlay: Overlay, snapshot: int, deferred: Container[str]) -> None:
-    """Raise the error of an index build, if own rows do not fit a secondary index that is not among `deferred`."""
+def check_indexes(overlay: Overlay, snapshot: int, unchecked: Container[str]) -> None:
+    """Raise the error of an index build, if own rows do not fit a secondary index that is not among `unchecked`."""
     for index in overlay.store.checked_indexes:
-        if index.name not in deferred:
+        if index.name not in unchecked:
             constraints.check_index(overlay, index, snapshot, clash_in_build)
 
 

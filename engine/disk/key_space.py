@@ -72,12 +72,20 @@ class KeySpace:
 
     def get_many(self, keys: Sequence[bytes]) -> list[Any]:
         """Return the result of `get` for each key."""
-        if len(keys) > _FEW_KEYS and not self._frozen:
+        if len(keys) > _FEW_KEYS:
             with suppress(DiskError):  # `get` raises it or waits
+                if self._frozen:
+                    return self._get_nearby(keys)
                 values: list[Any] = self.disk.rocks.get(list(map(self._prefix.__add__, keys)))
                 if self._frozen is None:
                     return values
         return list(map(self.get, keys))
+
+    def _get_nearby(self, keys: Sequence[bytes]) -> list[Any]:
+        """A frozen handle must seek each key, unless it lies in the first batch of their range."""
+        found, values = self._read(self._prefix + min(keys), self._prefix + max(keys) + b"\0", False, len(keys))
+        nearby = dict(zip(found, values, strict=True))
+        return [self.get(key) if found and key > found[-1] else nearby.get(key) for key in keys]
 
     def read(
         self, start: bytes = b"", stop: bytes | None = None, reverse: bool = False, count: int = BATCH_KEYS

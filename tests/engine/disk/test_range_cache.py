@@ -69,3 +69,12 @@ def test_a_queue_does_not_read_its_deleted_jobs_again(monkeypatch, first):
         for _ in range(100):
             assert con.execute(f"DELETE FROM job WHERE id = (SELECT id FROM job {first} LIMIT 1)").rowcount == 1
     assert len(set(origins)) == len(origins) > 0
+
+
+@pytest.mark.parametrize("numbers", [range(100), range(999, 0, -7), range(900, 1100), range(2000, 2100)])
+def test_a_frozen_handle_finds_near_and_scattered_keys(space, numbers):
+    pairs = {number.to_bytes(2): b"x" * number for number in range(0, 1000, 2)}
+    space.write(pairs.items())
+    space.fork().write(dict.fromkeys(pairs).items())
+    keys = [number.to_bytes(2) for number in numbers]
+    assert space.get_many(keys) == list(map(pairs.get, keys))
