@@ -24,11 +24,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.durability.gathering import Gathering
-from exdbsql.engine.durability.table_reader import pinned_chunks, row_chunks, rows_per_chunk
-from exdbsql.engine.mvcc.disk.store import disk_store, open_saved
+from exdbsql.engine.durability.table_reader import row_chunks, rows_per_chunk
+from exdbsql.engine.mvcc.base.derived_rows import sized_batches
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_blocks import Block, dots_in
 from exdbsql.engine.mvcc.dots.dot_moves import open_dots, saved_dots, space_of_dots
+from exdbsql.engine.mvcc.places import open_saved, saved_rows
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import key_from_wire
@@ -89,9 +90,7 @@ def image(
         references = [
             pack(["saved dots", one.definition.id, state]) for one in stores if (state := saved_dots(one.distributed))
         ]
-        references += [
-            pack(["saved", one.definition.id, disk_store(one).saved_state()]) for one in stores if one.is_on_disk
-        ]
+        references += [pack(["saved", one.definition.id, state]) for one in stores if (state := saved_rows(one))]
         stores = [store for store in stores if not store.is_on_disk]
     chunks = _chunks(transaction, [head, *references], stores, numbered, sequences, by_column)
     next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
@@ -133,9 +132,10 @@ def _all_rows(transaction: Transaction, stores: Iterable[StoredTable], by_column
         has_columns = by_column and suits_columns(store.count(), len(store.definition.columns))
         max_rows = min(ROWS, rows_per_chunk(store.definition, has_columns))
         if store.is_on_disk:
-            pinned.append(pinned_chunks(store, store.rows_at(transaction.snapshot), max_rows, BYTES, has_columns))
+            batches = sized_batches(store.rows_at(transaction.snapshot), max_rows)
+            pinned.append(row_chunks(store, batches, BYTES, has_columns))
         else:
-            yield from row_chunks(transaction, store, max_rows, BYTES, has_columns)
+            yield from row_chunks(store, store.export(transaction.snapshot, max_rows), BYTES, has_columns)
     transaction.end()
     yield from chain.from_iterable(pinned)
 

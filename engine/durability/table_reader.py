@@ -1,12 +1,10 @@
 """Encodes a table at a snapshot in small steps, without copying its rows."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Final
 
-from exdbsql.engine.mvcc.base.derived_rows import sized_batches
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.column_batches import BY_COLUMN, pack_batches
@@ -35,22 +33,9 @@ def _cost(kind: SqlType) -> int:
 
 
 def row_chunks(
-    transaction: Transaction, store: StoredTable, max_rows: int, max_bytes: int, by_column: bool = False
-) -> Iterator[tuple[bytes, int]]:
-    """Return the "rows" chunks of an image, each with its number of rows. The transaction has written nothing."""
-    return _chunks(store, store.export(transaction.snapshot, max_rows), max_bytes, by_column)
-
-
-def pinned_chunks(
-    store: StoredTable, rows: Mapping[Key, Row], max_rows: int, max_bytes: int, by_column: bool
-) -> Iterator[tuple[bytes, int]]:
-    """Like `row_chunks`, for a result of `Storage.rows_at`, which needs no transaction."""
-    return _chunks(store, sized_batches(rows, max_rows), max_bytes, by_column)
-
-
-def _chunks(
     store: StoredTable, batches: Iterator[tuple[list[Key], list[Row]]], max_bytes: int, by_column: bool
 ) -> Iterator[tuple[bytes, int]]:
+    """Yield the "rows" chunks of an image, each with its number of rows."""
     for keys, rows in batches:
         if rows:
             yield from _packed(store.definition.id, keys if store.primary is None else None, rows, max_bytes, by_column)

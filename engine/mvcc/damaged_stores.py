@@ -7,10 +7,11 @@ from exdbsql.engine.disk.errors import DiskError, is_damage
 from exdbsql.engine.disk.key_space import KeySpace, prefix_of
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.disk.old_versions import OldVersions
-from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store, staged_like
+from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
 from exdbsql.engine.mvcc.dots.dot_moves import open_dots, space_of_dots
 from exdbsql.engine.mvcc.dots.dot_space import DotSpace
 from exdbsql.engine.mvcc.dots.version_vectors import KeyDots
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.dot_set import Dot
 
@@ -77,12 +78,12 @@ class ReadableCopy:
 
     def __init__(self, table: StoredTable, origin: int) -> None:
         store = disk_store(table)
-        self.staged, self.has_lost_dots = staged_like(table, store.disk), False
+        self.staged, self.has_lost_dots = SpilledWrites(store.disk, table), False
         self._store, self._origin, self._counter = store, origin, 0
         self._dots = DotSpace(store.disk.new_space())
         lost: _Ranges = []
         for _, datas in store._contents.rows.readable_batches(lost):
-            self.staged.fill(dict(map(store._contents.layouts.decode, datas)))
+            self.staged.load(dict(map(store._contents.layouts.decode, datas)))
         if (old := space_of_dots(table.distributed)) is not None:
             for batch in self._readable_dots(old, lost):
                 self._dots.assign([key for key, _ in batch], [dot for _, dot in batch])
@@ -90,19 +91,18 @@ class ReadableCopy:
 
     def _readable_dots(self, old: DotSpace, lost_rows: _Ranges) -> Iterator[KeyDots]:
         lost_dots: _Ranges = []
-        if self.staged.count() == self._store.count():
+        if len(self.staged) == self._store.count():
             lost_rows = []
         for batch in old.readable_logs(lost_dots):
             yield [(key, dot) for key, dot in batch if not self._may_be_lost(key, lost_rows)]
-        for _, datas in self.staged._contents.rows.batches() if lost_dots else ():
-            keys = self.staged._contents.layouts.decode_many(datas)[0]
+        for keys in map(list, self.staged.batches()) if lost_dots else ():
             known = zip(keys, self._dots.get_many(keys), strict=True)
             yield [(key, self._dot_of(old, key)) for key, dot in known if dot is None]
 
     def _may_be_lost(self, key: Key, lost: _Ranges) -> bool:
         at = self._store._contents.encode(key)
         is_covered = any(start <= at and (stop is None or at < stop) for start, stop in lost)
-        return is_covered and self.staged.table.newest(key) is None
+        return is_covered and key not in self.staged
 
     def _dot_of(self, old: DotSpace, key: Key) -> Dot:
         try:

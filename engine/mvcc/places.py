@@ -1,10 +1,12 @@
 """Makes tables in memory or on disk, for code that does not know the classes of their stores."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from typing import Any
 
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.base.projection import Projection
+from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.row_cache import cache_of
 from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
 from exdbsql.engine.mvcc.disk.successors import borrow
@@ -63,12 +65,25 @@ def frozen_copy(table: StoredTable, version: int) -> StoredTable:
     """Return a table for reading the newest rows by key. The caller holds the commit lock."""
     copy = new_table(table.definition, version, table.storage.disk, sized=table.size_of is not None)
     if isinstance(store := table.storage, DiskStore):
-        disk_store(copy).replace_contents(version, DiskStore(table, store.disk, store._contents.pinned()))
+        contents = store._contents.pinned()
+        contents.spaces.update({one: contents.space_of(table.indexes[name]) for name, one in copy.indexes.items()})
+        disk_store(copy)._begin_generation(version, contents)
     else:
         copy.storage.load(table.rows_at())
         if copy.primary is not None:
             copy.storage.rebuild_index(copy.primary)
     return copy
+
+
+def saved_rows(table: StoredTable) -> list[Any] | None:
+    """Return what a checkpoint records in place of rows on disk. The caller holds the commit lock."""
+    return store._contents.to_wire(table) if isinstance(store := table.storage, DiskStore) else None
+
+
+def open_saved(table: StoredTable, disk: Disk, state: Sequence[Any]) -> None:
+    """Give an empty table that nobody reads yet the rows that `saved_rows` has described."""
+    table.use(DiskStore(table, disk, Contents.from_wire(table, disk, state)))
+    move_dots(table.distributed, disk)
 
 
 def row_cache_counts(disk: Disk) -> tuple[int, int]:

@@ -20,14 +20,13 @@ from exdbsql.engine.disk.sorted_files import SortedFiles
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.builds.build import Build
 from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild
-from exdbsql.engine.mvcc.disk.changed_keys import LISTED_KEYS
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
 from exdbsql.engine.mvcc.encoding.layouts import FIRST_TAG
 from exdbsql.engine.mvcc.spill.spilled_entries import SpilledEntries
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
-from exdbsql.engine.mvcc.tables.storage import Writes
+from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.steps import Steps
 
@@ -95,6 +94,12 @@ def apply_spilled(changes: Iterable[tuple[StoredTable, Writes]], version: int) -
         writes.drop_derived()
 
 
+def replace_all(table: StoredTable, version: int, writes: SpilledWrites, stand_ins: Mapping[Index, Index]) -> None:
+    """Replace all rows of a table on disk. An index among `stand_ins` takes the entries that were made for the other."""
+    assert writes.has_form_of(table)
+    disk_store(table)._begin_generation(version, _as_contents(table, writes, stand_ins))
+
+
 def _fitting(writes: SpilledWrites, fresh: "StagedBatch") -> "StagedBatch":
     return ahead if isinstance(ahead := writes.staged, StagedBatch) and ahead.covers(fresh) else fresh
 
@@ -118,16 +123,21 @@ def _hands_over(table: StoredTable, writes: SpilledWrites) -> bool:
 
 
 def _handing_over(store: DiskStore, version: int, writes: SpilledWrites) -> Callable[[], None]:
-    table, indexes = store.table, store.table.secondary_indexes()
-    for index in indexes:
-        sum(writes.build_entries(index))
-        writes.entries(index).report_failure(index)
+    contents = _as_contents(store.table, writes, {})
+    store.table.counts.inserted += writes.row_count
+    return partial(store._begin_generation, version, contents)
+
+
+def _as_contents(table: StoredTable, writes: SpilledWrites, stand_ins: Mapping[Index, Index]) -> Contents:
+    indexes = {index: stand_ins.get(index, index) for index in table.secondary_indexes()}
+    for index, source in indexes.items():
+        sum(writes.build_entries(source))
+        writes.entries(source).report_failure(index)
     writes.thaw()
-    contents = Contents(table, store.disk, writes.rows.fork())
-    contents.spaces.update({index: writes.entries(index).space.fork() for index in indexes})
+    contents = Contents(table, writes.disk, writes.rows.fork())
+    contents.spaces.update({index: writes.entries(source).space.fork() for index, source in indexes.items()})
     contents.versions.count, contents.row_bytes, contents.sample = writes.row_count, writes.size, writes.sample
-    table.counts.inserted += writes.row_count
-    return partial(store.replace_contents, version, DiskStore(table, store.disk, contents))
+    return contents
 
 
 def _ingesting(store: DiskStore, version: int, writes: SpilledWrites) -> Callable[[], "StagedBatch"]:

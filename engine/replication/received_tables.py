@@ -1,24 +1,26 @@
 """Holds the rows of a snapshot until they replace those of the replicated tables.
 
-Rows wait in memory while they fit the node's budget. Beyond it, the largest tables go to staged stores on disk, with their
-index entries. Publishing a staged store takes constant time.
+Rows wait in memory while they fit the node's budget. Beyond it, the largest tables are staged as spilled writes, with
+their index entries. A table takes these over in constant time (:mod:`exdbsql.engine.mvcc.staged_batch`).
 """
 
 from collections.abc import Callable, Iterable, Mapping
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.ddl.stores import indexes_for
 from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.base.advisory_work import size_estimator
 from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.mvcc.base.row_sizes import KEY_ENTRY_BYTES, rows_size_function
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store, staged_like
 from exdbsql.engine.mvcc.places import new_table
-from exdbsql.engine.mvcc.tables.inverted_index import with_companions
+from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.staged_batch import replace_all
+from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.commits import Changes
-from exdbsql.engine.txn.rebuilds import empty_index
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.system_tables import SYSTEM_TABLES
@@ -38,7 +40,7 @@ class _ReceivedTable:
     """The rows of one table.
 
     Attributes:
-        stand_in: supplies keys and pools of values, because the table may not exist yet.
+        stand_in: supplies keys, indexes and pools of values, because the table may not exist yet.
         rows: those that are not in `staged`.
         size: their estimated bytes as a table, or 0 once the table is staged.
     """
@@ -47,14 +49,18 @@ class _ReceivedTable:
         self.table, self.stand_in = table, new_table(table, 0)
         self.rows: dict[Key, Row] = {}
         self.size = 0
-        self.staged: DiskStore | None = None
+        self.staged: SpilledWrites | None = None
         self._dictionary = dictionary
 
     def add(self, rows: dict[Key, Row]) -> None:
+        """Staged rows are also reviewed (:mod:`exdbsql.engine.ddl.index_problems`), which saves the installation a scan."""
         if self.staged is None:
             self.rows.update(rows)
-        else:
-            _fill(self.staged, rows)
+            return
+        self.staged.load(rows)
+        for index in self.stand_in.functional_indexes:
+            if index.is_constraint and _has_conflicts(self.staged, index, map(index.value_of, rows.values())):
+                index.warn_of_conflicts()
 
     def measure(self, rows: dict[Key, Row]) -> int:
         """Count new rows in `size`, and return their bytes."""
@@ -67,22 +73,17 @@ class _ReceivedTable:
     def _size_of(self) -> Callable[[Iterable[Row]], int]:
         return size_estimator(rows_size_function, self.table)
 
-    def stage(self, disk: Disk) -> DiskStore:
+    def stage(self, disk: Disk) -> SpilledWrites:
         """Send all later rows to disk."""
         if self.staged is None:
-            self.staged, self.size = with_room(partial(self._empty_store, disk)), 0
+            self.stand_in.adopt_indexes(with_room(partial(indexes_for, self.stand_in, self.table, self._dictionary)))
+            self.staged, self.size = SpilledWrites(disk, self.stand_in), 0
         return self.staged
-
-    def _empty_store(self, disk: Disk) -> DiskStore:
-        store, dictionary = new_table(self.table, 0, disk), self._dictionary
-        indexes = {one.name: empty_index(store, one, dictionary) for one in with_companions(self.table, dictionary)}
-        store.adopt_indexes({**store.indexes, **indexes})
-        return disk_store(store)
 
     def drain(self, count: int) -> None:
         """Move rows of a staged table out of memory."""
         while self.staged is not None and self.rows and count > 0:
-            _fill(self.staged, dict(self.rows.popitem() for _ in range(min(_DRAINED_ROWS, len(self.rows)))))
+            self.add(dict(self.rows.popitem() for _ in range(min(_DRAINED_ROWS, len(self.rows)))))
             self.rows = self.rows or {}  # an emptied dict keeps its size
             count -= _DRAINED_ROWS
 
@@ -111,10 +112,10 @@ class ReceivedTables:
         self._draining = [one for one in self._draining if one.rows]
 
     def finish(self) -> int:
-        """Complete the staged stores, and return the number of distinct rows."""
+        """Complete the staged tables, and return the number of distinct rows."""
         for one in self._draining:
             one.drain(len(one.rows))
-        return sum(len(one.rows) if one.staged is None else one.staged.count() for one in self._tables.values())
+        return sum(len(one.staged or one.rows) for one in self._tables.values())
 
     def publish(self, changes: Changes, position: int, time_us: int | None) -> None:
         """Publish the rows and other changes as one version. The caller has the commit lock and adopts the dictionary."""
@@ -127,8 +128,7 @@ class ReceivedTables:
             if store.is_on_disk or received.staged is not None:
                 staged = received.stage(database.disk)
                 received.drain(len(received.rows))
-                replace_rows(database, store, staged)
-                _carry_reviews(staged, store)
+                replace_rows(database, store, staged, _match_indexes(store, received.stand_in))
             elif writes := _difference(store.rows_at(), received.rows):
                 changes.append((store, writes))
         self._tables, self._draining = {}, []
@@ -155,26 +155,28 @@ class ReceivedTables:
             self._draining.append(largest)
 
 
-def replace_rows(database: "EngineState", store: StoredTable, staged: DiskStore | None) -> None:
-    """Give a table the rows of a staged store, or none. The caller has the commit lock, and publishes the next version."""
+def replace_rows(
+    database: "EngineState", store: StoredTable, staged: SpilledWrites, stand_ins: Mapping[Index, Index] | None = None
+) -> None:
+    """Move a table to disk and call `replace_all`. The caller has the commit lock, and publishes the next version."""
     database.placement.move_now(store)
-    disk_store(store).replace_contents(database.head[0] + 1, staged or staged_like(store, database.disk))
+    replace_all(store, database.head[0] + 1, staged, stand_ins or {})
     database.unpruned[store] = None
 
 
-def _fill(staged: DiskStore, rows: dict[Key, Row]) -> None:
-    """Also review the rows (:mod:`exdbsql.engine.ddl.index_problems`), which saves the installation a scan."""
-    staged.fill(rows)
-    for index in staged.table.functional_indexes:
-        if index.is_constraint and index.has_conflicts(rows.values()):
-            index.warn_of_conflicts()
+def _has_conflicts(staged: SpilledWrites, index: Index, values: Iterable[Any]) -> bool:
+    if isinstance(index, ExclusionIndex):
+        return any(len([*staged.conflicting(index, value)]) > 1 for value in filter(index.holds, values))
+    return staged.entries(index).repeats_any(values)
 
 
-def _carry_reviews(staged: DiskStore, store: StoredTable) -> None:
-    warnings = {index.name: index.warnings for index in staged.table.functional_indexes}
+def _match_indexes(store: StoredTable, stand_in: StoredTable) -> dict[Index, Index]:
+    """Give a table the results of the review, and return the stand-in of each index. Both follow one dictionary."""
+    warnings = {index.name: index.warnings for index in stand_in.functional_indexes}
     for index in store.functional_indexes:
         index.is_reviewed = index.name in warnings
         index.warnings.update(warnings.get(index.name, ()))
+    return {index: stand_in.indexes.get(name, index) for name, index in store.indexes.items()}
 
 
 def _decoded(store: StoredTable, keys: Any, rows: Any) -> dict[Key, Row]:

@@ -193,7 +193,7 @@ class KeptTables:
         if store.distributed is not None:
             reset_dots(store)
         if store.is_on_disk:
-            replace_rows(engine, store, None)
+            replace_rows(engine, store, SpilledWrites(engine.disk, store))
         engine.publish([(store, dict.fromkeys(store.rows_at()))], engine.head[1], ())
         aside.tables[kept] = {one for one in store.reserved.key_holders() if isinstance(one, PreparedCommit)}
         for prepared in aside.tables[kept]:

@@ -17,9 +17,9 @@ from typing import Any, Final
 
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.disk.changed_keys import LISTED_KEYS
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import changes_of

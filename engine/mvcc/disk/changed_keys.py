@@ -1,14 +1,11 @@
 """Remembers on disk which keys have changed, after their old rows have left memory. Conflicts are found with it."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.schema.types.codec import pack, unpack_tuples
-
-LISTED_KEYS: Final = 25_000
-"""Certification, builds and DDL list the keys of a staged commit up to this size, as they do for an ordinary one."""
 
 
 class ChangedKeys:

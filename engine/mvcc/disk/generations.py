@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from exdbsql.engine.mvcc.base.snapshots import Readers
 from exdbsql.engine.mvcc.base.versions import Key
-from exdbsql.engine.mvcc.disk.changed_keys import LISTED_KEYS, BulkKeys, ChangedKeys
+from exdbsql.engine.mvcc.disk.changed_keys import BulkKeys, ChangedKeys
 from exdbsql.engine.mvcc.disk.pinned_rows import PinnedRows
-from exdbsql.engine.mvcc.tables.storage import NEWEST
+from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, NEWEST
 from exdbsql.schema.types.codec import is_identical
 
 if TYPE_CHECKING:

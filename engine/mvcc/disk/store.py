@@ -1,12 +1,10 @@
 """The storage interface for a table on disk. Its rows do not count against the memory limit."""
 
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from copy import copy
-from functools import partial
 from itertools import islice
 from typing import Any
 
-from exdbsql.engine.disk.disk import Disk
 from exdbsql.engine.mvcc.base.batches import FIRST_BATCH
 from exdbsql.engine.mvcc.base.disposal import Footprint
 from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
@@ -21,13 +19,12 @@ from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.generations import Generation
 from exdbsql.engine.mvcc.disk.ranges import stretches
 from exdbsql.engine.mvcc.disk.rows import DiskRows
-from exdbsql.engine.mvcc.dots.dot_moves import move_dots
 from exdbsql.engine.mvcc.encoding.conflicts import among, candidates
 from exdbsql.engine.mvcc.encoding.entry_keys import END, entry_keys
 from exdbsql.engine.mvcc.encoding.layouts import Columns
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
-from exdbsql.engine.mvcc.tables.storage import NEWEST, Inheritance, Select, Writes
+from exdbsql.engine.mvcc.tables.storage import NEWEST, Inheritance, Select
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.allocator import release_when_quiet
 from exdbsql.schema.errors import Error, InternalError
@@ -157,27 +154,14 @@ class DiskStore(DiskRows):
 
     # Bulk changes
 
-    def fill(self, writes: Writes) -> None:
-        """Write rows and their index entries without versions, to a store that no reader knows."""
-        self._contents.fill(writes, self.table.secondary_indexes())
-        self.table._journals.abandon()
-
     def load(self, rows: Mapping[Key, Row]) -> None:
         rest = iter(rows.items())
         while batch := dict(islice(rest, self._contents.batch_rows)):
-            self.fill(batch)
+            self._contents.fill(batch, self.table.secondary_indexes())
 
     def rebuild_index(self, index: Index) -> None:
         self._contents.spaces.pop(index, None)
         self._contents.space_of(index)
-
-    def replace_contents(self, version: int, staged: "DiskStore") -> None:
-        """Replace all rows by those of a store with the same definition, which the caller gives up."""
-        contents = staged._contents
-        for name, index in self.table.indexes.items():
-            if (other := staged.table.indexes.get(name)) is not None and _is_alike(index, other):
-                contents.spaces[index] = contents.space_of(other)
-        self._begin_generation(version, contents)
 
     def end_generation(self) -> None:
         """Leave the row versions to the snapshots before the last commit. No row changes."""
@@ -207,10 +191,6 @@ class DiskStore(DiskRows):
             contents.changes = [*ended.changes, BulkKeys(version, keys)] if keys else ended.changes
         self._adopt_contents(contents)
 
-    def saved_state(self) -> list[Any]:
-        """Return what a checkpoint records in place of the rows. The caller holds the commit lock."""
-        return self._contents.to_wire(self.table)
-
     def check(self) -> None:
         rows = self.rows_at()
         if self.count() != sum(1 for _ in rows):
@@ -222,26 +202,7 @@ class DiskStore(DiskRows):
                 raise InternalError(f"index {index.name} of table {self.table.name} differs from the rows")
 
 
-def _is_alike(index: Index, other: Index) -> bool:
-    """Whether the entries of `other` serve `index`."""
-    is_same = (index.definition, index.where, index.method) == (other.definition, other.where, other.method)
-    return index is other or (is_same and other.is_usable)
-
-
 def disk_store(table: StoredTable) -> DiskStore:
     """Return the store of a table that is on disk and cannot move."""
     assert isinstance(table.storage, DiskStore)
     return table.storage
-
-
-def staged_like(table: StoredTable, disk: Disk) -> DiskStore:
-    """Return an empty store on disk with the definition of `table`. It keeps entries for the same `Index` objects."""
-    staged = StoredTable(table.definition, 0, partial(DiskStore, disk=disk))
-    staged.indexes = dict(table.indexes)
-    return disk_store(staged)
-
-
-def open_saved(table: StoredTable, disk: Disk, state: Sequence[Any]) -> None:
-    """Give an empty table that nobody reads yet the rows of `DiskStore.saved_state`."""
-    table.use(DiskStore(table, disk, Contents.from_wire(table, disk, state)))
-    move_dots(table.distributed, disk)

@@ -272,6 +272,11 @@ class SpilledWrites(LargeWrites):
             self._change(list(map(self._encode, rows)), datas, rows.values(), deleted)
             self._last = batch
 
+    def load(self, rows: Writes) -> None:
+        """Like `update`, but it keeps no batch in memory for the next reads."""
+        self.update(rows)
+        self._last = {}
+
     def discard(self, keys: Sequence[Key]) -> None:
         self.skips = {}
         for at in range(0, len(keys), BATCH_KEYS):

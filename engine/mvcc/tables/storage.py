@@ -50,6 +50,9 @@ NEWEST: Final = 2**62
 AFTER_ALL: Final = NEWEST + 1
 """The `changed_at` of a store whose index entries may belong to other rows than its own."""
 
+LISTED_KEYS: Final = 25_000
+"""Certification, builds and DDL list the keys of a staged commit up to this size, as they do for an ordinary one."""
+
 Writes = Mapping[Key, Row | None]
 """New rows by key. None deletes a row."""
 

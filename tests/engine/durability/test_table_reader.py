@@ -40,7 +40,7 @@ def test_commits_between_chunks(key, listed, changes, monkeypatch):
             expected, found = dict(store.rows_at()), []
             for _ in range(number % 3):
                 change()
-            for chunk, count in table_reader.row_chunks(transaction, store, 40, 50):
+            for chunk, count in table_reader.row_chunks(store, store.export(transaction.snapshot, 40), 50, False):
                 _, _, keys, rows = unpack_tuples(chunk)
                 assert len(rows) == count
                 assert sum(len(row[1]) for row in rows) <= 50
@@ -72,7 +72,8 @@ def test_commits_in_another_thread(key, monkeypatch, request):
         while not writer.done():
             with engine.commit_lock:
                 transaction, expected = engine.begin(read_only=True), sorted(engine.table("t").rows_at().values())
-            chunks = table_reader.row_chunks(transaction, engine.table("t"), 50, 1 << 20)
+            store = engine.table("t")
+            chunks = table_reader.row_chunks(store, store.export(transaction.snapshot, 50), 1 << 20, False)
             assert sorted(row for chunk, _ in chunks for row in unpack_tuples(chunk)[3]) == expected
             transaction.end()
         writer.result()

@@ -288,7 +288,7 @@ def test_a_failed_installation_shows_no_row_until_recovery_completes_it(start, m
     steps = target.pull_partly(source)
     reader = target.engine.begin(read_only=True)
     with monkeypatch.context() as faults, pytest.raises(DiskError):
-        faults.setattr(DiskStore, "replace_contents", fail)
+        faults.setattr(DiskStore, "_begin_generation", fail)
         run_steps(steps)
     for refused in (lambda: reader.get(target.store, 1), lambda: target.load(0, 0), target.checkpoint):
         with pytest.raises(exdbsql.OperationalError, match="full"):

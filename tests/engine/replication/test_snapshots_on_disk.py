@@ -91,6 +91,22 @@ def test_a_transaction_keeps_its_rows_and_cannot_rely_on_them(nodes, rows_before
     assert receiver(DIGESTS).fetchall() == sender(DIGESTS).fetchall()
 
 
+@pytest.mark.parametrize(("divisor", "warnings"), [(1, set()), (-2, {"conflicts"}), (0, {"failure"})])
+@pytest.mark.parametrize(
+    "ddl", ["CREATE UNIQUE INDEX i ON t (abs(8 / n))", "ALTER TABLE t ADD CONSTRAINT i EXCLUDE (abs(8 / n) WITH =)"]
+)
+def test_staged_rows_that_do_not_fit_an_index_are_kept_and_reported(nodes, ddl, divisor, warnings):
+    sender, receiver, _ = nodes
+    sender(f"CREATE TABLE t (id integer PRIMARY KEY, n integer) WITH (storage = disk); {ddl}")
+    rows = {1: (1, 2), 2: (2, divisor), 3: (3, None), 4: (4, None)}
+    with sender.engine.commit_lock:
+        sender.engine.publish([(sender.engine.table("t"), rows)], 0)
+    receiver.receive(sender)
+    table = receiver.engine.table("t")
+    assert (dict(table.rows_at()), table.indexes["i"].warnings) == (rows, warnings)
+    assert table.indexes["i"].is_usable is bool(divisor)
+
+
 def test_a_repeated_chunk_does_not_hide_a_missing_one(nodes):
     sender, receiver, _ = nodes
     sender(FILL.format(1000, 10))
