@@ -46,12 +46,12 @@ def lock_rows(
     if store.changed_at <= snapshot:
         return {}
     changed = changed_rows(txn, store, keys, mode, snapshot)
+    if changed and (count := len(txn.newer_rows or ())) > _SINGLE_ROWS and count > room_for(txn, changed.items()):
+        txn.summarize_newer(store)
     for key, row in changed.items():
         if txn.isolation != READ_COMMITTED:
             raise constraints.write_conflict(store, key, None)
         txn.note_newer(store, key, row)
-    if changed and (count := len(txn.newer_rows or ())) > _SINGLE_ROWS and count > room_for(txn, changed.items()):
-        txn.summarize_newer(store)
     if gone := {key for key, row in changed.items() if row is None}:  # Their locks would delay new rows.
         txn.locker.unlock([(rows_of(store), gone, mode)])
     return changed

@@ -124,6 +124,7 @@ class Transaction(Reads):
         locker: the locks of its session. A transaction without a session lacks the attribute.
         journal: undoes its changes. It is None until a savepoint or a statement needs a position in it.
         newer_rows: the versions of locked rows that it has read although they are newer than the snapshot, or None.
+        newer_tables: for the tables with too many `newer_rows`, the version up to which its writes are checked.
         origins: by table, where the rows with changed primary keys come from.
         departures: by table id, the committed keys of the rows that it has moved to other partitions.
         log: under optimistic READ COMMITTED, the statements that a conflict would run again.
@@ -164,6 +165,7 @@ class Transaction(Reads):
     read_at: Mapping[int, int] = MappingProxyType({})
     origins: Mapping[StoredTable, Origins] = MappingProxyType({})
     departures: Mapping[int, list[Key]] = MappingProxyType({})
+    newer_tables: Mapping[StoredTable, int] = MappingProxyType({})
     has_unlisted_reads = True
     first_snapshot = review_offset = 0
     waivers: list[Waiver] | None = None
@@ -281,12 +283,12 @@ class Transaction(Reads):
         self.newer_rows[store, key] = row
 
     def summarize_newer(self, store: StoredTable) -> None:
-        """Replace a table's `newer_rows` by the key None, with the version up to which its writes are checked."""
+        """Replace a table's `newer_rows` by an entry in `newer_tables`."""
         with self._database.commit_lock:
             if store in self.by_table:
                 self.check_writes(self.by_table[store])
             self.newer_rows = {place: row for place, row in (self.newer_rows or {}).items() if place[0] is not store}
-            self.newer_rows[store, None] = (store.changed_at,)
+            self.newer_tables = {**self.newer_tables, store: store.changed_at}
 
     # Statements and savepoints
 
@@ -579,8 +581,8 @@ class Transaction(Reads):
         store, snapshot = overlay.store, self.snapshot
         if (store.dropped or (store.renamed_at > snapshot and not allows_rename)) and overlay.writes:
             raise constraints.missing_table_conflict(store.name)
-        if self.newer_rows and (checked := self.newer_rows.get((store, None))):
-            snapshot = max(snapshot, *checked)
+        if self.newer_rows and store in self.newer_tables:
+            snapshot = max(snapshot, self.newer_tables[store])
         if store.changed_at > snapshot:
             if self.released is not None:
                 self.check_stale_keys(store)

@@ -6,6 +6,7 @@ from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.write_set import TableWrites
+from exdbsql.schema.errors import ConflictError
 
 
 class Moves(EngineMachine):
@@ -14,6 +15,7 @@ class Moves(EngineMachine):
     schema = SCHEMA + "CREATE TABLE mover (id int PRIMARY KEY, name int);"
     opening = (*OPENING, "INSERT INTO mover VALUES (0, 0), (1, 1), (2, 2), (3, 3)")
     ddl_share = 0
+    refusals = ()
 
     def _works(self):
         return (self._move,)
@@ -33,6 +35,8 @@ class Moves(EngineMachine):
             names = dict(waiter.rows(store))
             result = super().apply(index, origin, command)
             moved = moved_keys(store, names, waiter.snapshot)
+        except self.refusals:
+            return result
         finally:
             waiter.rollback()
         followed = {moved.get(key, key): name for key, name in names.items()}
@@ -40,10 +44,32 @@ class Moves(EngineMachine):
         return result
 
 
+class BulkMoves(Moves):
+    """Some commits have too many origins to record. A waiter may then fail, but must not miss its row."""
+
+    refusals = (ConflictError,)
+
+    def _move(self, transaction, rng):
+        self.engine.has_level_4, transaction.is_bulk = lambda: True, rng.random() < 0.5
+        super()._move(transaction, rng)
+
+
+@pytest.fixture(autouse=True)
+def few_origins(monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.txn.transaction.most_keys", lambda database: 2)
+
+
+@pytest.mark.parametrize("machine", [Moves, BulkMoves])
 @pytest.mark.parametrize("seeds", [range(2), pytest.param(range(2, 20), marks=pytest.mark.soak)], ids=["few", "many"])
-def test_each_node_follows_each_row(seeds):
+def test_each_node_follows_each_row(seeds, machine):
     for seed in seeds:
-        run_seed(seed, machine=Moves, disks=seed % 2 == 1)
+        run_seed(seed, machine=machine, disks=seed % 2 == 1)
+
+
+@pytest.mark.parametrize("module", ["transaction", "moved_rows"], ids=["not written", "not read"])
+def test_a_missing_mark_of_unrecorded_origins_is_found(monkeypatch, module):
+    monkeypatch.setattr(f"exdbsql.engine.txn.{module}.UNRECORDED", -1000)
+    assert first_failure(range(30), lambda replica: None, BulkMoves, says="was lost") is not None
 
 
 def test_origins_that_miss_the_log_are_found(monkeypatch):

@@ -44,8 +44,8 @@ def _count_key(store: StoredTable, key: Key, row: Row) -> Key:
 
 def update_count(transaction: Transaction, store: StoredTable, key: Key, row: Row, *, is_written: bool) -> int:
     """The count of a row that a transaction reads. That of a row that it has written is the count after its commit."""
-    newer = transaction.newer_rows or ()
-    snapshot = NEWEST if (store, key) in newer or (store, None) in newer else transaction.snapshot
+    is_summarized = transaction.newer_tables.get(store, 0) > transaction.snapshot
+    snapshot = NEWEST if is_summarized or (store, key) in (transaction.newer_rows or ()) else transaction.snapshot
     found = transaction._database.tables_by_id[UPDATE_COUNTS.id].get(_count_key(store, key, row), snapshot)
     return (0 if found is None else found[-1]) + (is_written and store.get(key, snapshot) is not None)
 
