@@ -25,13 +25,17 @@ class OverlappingKeys(set[Hashable]):
         """Add keys. No other method may add one."""
         for keys in map(tuple, groups):
             super().update(keys)
-            if self._index is not None:
+            if None in self:  # The holder of `table.ALL` adds and removes any number of keys.
+                self._index = None
+            elif self._index is not None:
                 self._add_to_index(keys)
 
     def isdisjoint(self, other: Iterable[Hashable]) -> bool:
         """Whether no key conflicts with one of `other`. The cost depends on the smaller side."""
         if isinstance(other, OverlappingKeys) and len(other) > len(self):
             return other.isdisjoint(self)
+        if None in self or None in other:  # `table.ALL`
+            return False
         if len(self) == 1:
             (own,) = self
             return not any(self._comparison.conflict(own, key) for key in other)

@@ -9,7 +9,7 @@ PostgreSQL, which takes them one by one: a waiting request delays later ones onl
 An AWAIT_WRITERS request is outside the queue, and waits only for the holders that it has found at first.
 
 A request for `ALL` delays every later one. It *passes* a holder of single keys with which it would deadlock, so its owner
-must still request each key that it uses.
+must still request each key that it uses. If it is for rows and must not wait, it passes all such holders.
 
 An owner waits for one request at a time. A cycle is detected when a wait begins. The few cycles that form later, when
 a waiting request advances or a node reports its weak locks, are detected by `expire`.
@@ -139,6 +139,11 @@ class LockRequest:
         return not are_rows or ALL in other.reserved or not self.keys.isdisjoint(other.reserved)
 
     @property
+    def passes_all(self) -> bool:
+        """Whether it ignores every holder of single keys."""
+        return not self.waits and self.mode & ROW_LOCKS != 0 and self.keys == {ALL}
+
+    @property
     def is_strong(self) -> bool:
         """Whether it is a table lock that conflicts with weak ones."""
         return bool(self.mode & STRONG) and self.space == RELATIONS
@@ -227,11 +232,12 @@ class LockTable:
         """Whether a blocked request is refused. One that must not wait still awaits the reports of the nodes."""
         if request.waits:
             return False
-        return self.is_held_by_others(request) or bool(self._ahead(request))
+        return any(hold[1] != UNREPORTED for hold in self._holders(request)) or bool(self._ahead(request))
 
     def is_held_by_others(self, request: LockRequest) -> bool:
-        """Whether another owner is known to hold a conflicting lock."""
-        return any(hold[1] != UNREPORTED for hold in self._holders(request))
+        """Whether another owner is known to hold a conflicting lock on the same key. `ALL` may have passed other keys."""
+        held = (self._held[request.space][hold] for hold in self._holders(request) if hold[1] != UNREPORTED)
+        return not all(map(request.keys.isdisjoint, held))
 
     def guard(self, request: LockRequest) -> None:
         """Oblige optimistic commits to take locks where they could conflict with a request."""
@@ -385,7 +391,7 @@ class LockTable:
         for hold, keys in self._held.get(request.space, {}).items():
             if hold[0] == request.owner or (keys.isdisjoint(wanted) and ALL not in keys and ALL not in wanted):
                 continue
-            if hold[0] in request.passed and ALL not in keys:
+            if ALL not in keys and (hold[0] in request.passed or request.passes_all):
                 continue
             if request.conflicts(hold[1], keys) and (request.writers is None or hold[0] in request.writers):
                 found.append(hold)

@@ -53,10 +53,6 @@ def row_changes(txn: Transaction, store: StoredTable) -> Iterator[list[RowChange
         yield list(zip(writes, store.get_many(writes, txn.snapshot), writes.values(), strict=True))
 
 
-def _locks_new_keys(txn: Transaction, store: StoredTable) -> bool:
-    return not (txn.is_bulk and txn.by_table[store].is_spilled)
-
-
 def _replaced_keys(store: StoredTable, changes: list[RowChange]) -> list[Key]:
     """The committed rows that are deleted, or in which a unique column changes."""
     columns = key_columns(store)
@@ -101,7 +97,7 @@ def holders(index: Index, value: Any) -> Iterable[tuple[Any, Key]]:
 
 def commit_needs(txn: Transaction, store: StoredTable) -> Iterator[Need]:
     """The locks that the statements of an optimistic transaction would have taken for a table."""
-    locks_new = _locks_new_keys(txn, store)
+    locks_new = not (txn.is_bulk and txn.by_table[store].is_spilled)
     for changes in row_changes(txn, store):
         if txn.is_shared(store):
             replaced = dict.fromkeys(_replaced_keys(store, changes))
@@ -120,8 +116,7 @@ def deferred_needs(txn: Transaction, store: StoredTable) -> Iterator[Need]:
     for changes in row_changes(txn, store):
         for index, values in new_values(store, changes) if deferred and txn.is_shared(store) else ():
             if index.name in deferred:
-                if index.unique or _locks_new_keys(txn, store):
-                    yield value_lock(index, values)
+                yield value_lock(index, values)
                 others = [key for one in values for _, key in holders(index, one) if key not in own]
                 yield rows_of(store), others, PROBE
         yield from _reference_needs(txn, store, changes, only_deferred=True)

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from exdbsql.engine.mvcc.base.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.schema.base.lock_modes import REPLACED
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.session_sequences import OrderedSource
@@ -17,8 +16,8 @@ Space = tuple[Any, ...]
 Need = tuple[Space, Collection[Any], int]
 """A lock space, keys in it and a mode. The second element of the space is the ID of a table."""
 
-NEW_KEY: Final = -REPLACED
-"""In a `Need`, REPLACED on keys that no row has."""
+NEW_KEY: Final = 1 << 29
+"""A mode only in a `Need`: REPLACED on keys that no row has. It escalates to KEY_SHARE, which does not stop updates."""
 
 
 class RowLocker(Protocol):

@@ -8,7 +8,9 @@ from exdbsim.checks import Violation
 from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.lock_world import KEYS, SESSIONS, LockWorld, Session, SimulatedHost
 from exdbsim.runs import first_failure, run_seed
+from exdbsql.cluster.features import LOCK_EPOCHS
 from exdbsql.cluster.locks.overlap import OverlappingKeys
+from exdbsql.cluster.locks.table import ALL
 from exdbsql.engine.txn.writes.references import set_constraints
 from exdbsql.schema.base.lock_modes import EXCLUSION, EXCLUSIVE
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -72,7 +74,7 @@ class Migrations(Bookings):
 
 
 class BookingSession(Session):
-    """Locks ranges instead of rows. Its last range contains the key that it increments."""
+    """Locks ranges instead of rows. Its last range contains the key that it increments. Some escalate."""
 
     space = (EXCLUSION, 1, ("=", "&&"))
 
@@ -81,15 +83,31 @@ class BookingSession(Session):
         points = rng.choices(KEYS, k=rng.randrange(4)) + [self.key]
         texts = [f"[{point - rng.random():.2f},{point + rng.random():.2f}]" for point in points]
         self.plan = [((1, parse_type("numrange").coerce(text)), EXCLUSIVE) for text in texts]
+        if self.world.hosts[self.node.id].has_epochs() and rng.random() < 0.3:
+            self.plan.insert(rng.randrange(len(texts)), (ALL, EXCLUSIVE))
 
     def excludes(self, key, mode):
-        return any(held.lower <= key[1].upper and key[1].lower <= held.upper for _, held in self.held)
+        if key is ALL:
+            return ALL in self.held
+        return any(held.lower <= key[1].upper and key[1].lower <= held.upper for _, held in filter(None, self.held))
 
 
 class BookingWorld(LockWorld):
     def equip(self, node):
         self.hosts[node.id] = SimulatedHost(self, node)
         self.sessions += [BookingSession(self, node, number) for number in range(SESSIONS)]
+
+
+class EscalatingWorld(BookingWorld):
+    """These locks escalate only at a feature level that has lock epochs."""
+
+    def start_sessions(self):
+        if self.is_strict:
+            self.alive()[0].replica.submit_feature_level(LOCK_EPOCHS)
+            assert self.run_until(
+                self.now + 10_000, lambda: all(self.hosts[one.id].has_epochs() for one in self.alive())
+            )
+        super().start_sessions()
 
 
 @pytest.mark.parametrize(
@@ -105,7 +123,7 @@ def test_no_node_has_a_double_booking(seeds):
 @pytest.mark.parametrize("seeds", [range(1), pytest.param(range(1, 100), marks=pytest.mark.soak)], ids=["few", "many"])
 def test_overlapping_ranges_have_one_holder(seeds):
     for seed in seeds:
-        BookingWorld(seed).run()
+        (BookingWorld if seed % 2 else EscalatingWorld)(seed).run()
 
 
 @pytest.mark.parametrize(

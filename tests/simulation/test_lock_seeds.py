@@ -104,12 +104,13 @@ def all_rows_include_those_of_passed_holders(self, request, holders=LockTable._h
 @pytest.mark.parametrize(
     ("method", "broken", "symptom"),
     [
-        ("_pass_holder", lambda *_: False, "deadlock"),
-        ("_holders", all_rows_include_those_of_passed_holders, "both hold"),
+        ("LockTable._pass_holder", lambda *_: False, "deadlock"),
+        ("LockRequest.passes_all", property(lambda request: not request.waits), "both hold"),
+        ("LockTable._holders", all_rows_include_those_of_passed_holders, "both hold"),
     ],
 )
 def test_a_broken_rule_of_escalation_is_detected(monkeypatch, method, broken, symptom):
-    monkeypatch.setattr(LockTable, method, broken)
+    monkeypatch.setattr(f"exdbsql.cluster.locks.table.{method}", broken)
     with pytest.raises(Violation, match=symptom):
         [EscalationWorld(seed).run() for seed in range(100)]
 

@@ -2,7 +2,7 @@
 
 A transaction is *bulk* once it has written `BULK_BYTES` to spilled buffers. From then on:
 
-1. It locks no new values of exclusion constraints, and without waiting locks no new keys. The commit finds a collision.
+1. Without waiting locks, it locks no new keys or values. The commit finds a collision.
 2. Optimistic READ COMMITTED does not run its statements again after a conflict.
 3. SERIALIZABLE counts very many reads of one table as a scan.
 """

@@ -134,10 +134,7 @@ def _lock_values(
     needs: list[Need] = []
     if index.unique and not index.is_computed and (rekeyed := [*filter(changed.get, values)]):
         needs.append((rows_of(index.store), rekeyed, REPLACED))
-    if txn.is_bulk and not index.unique and txn.by_table[index.store].is_spilled:
-        txn.locker.lock(needs)
-        _verify_values(txn, index, [] if is_deferred else new)
-    elif is_deferred:  # The check waits at the commit. Until then, a free value is locked so that others wait.
+    if is_deferred:  # The check waits at the commit. Until then, a free value is locked so that others wait.
         txn.locker.lock(needs)
         txn.locker.lock([value_lock(index, new)], waits=False)
     else:

@@ -43,6 +43,7 @@ _COVER_UPDATED: Final = modes.NO_KEY_UPDATE | modes.FOR_UPDATE | modes.REPLACED
 _COVER_KEY_SHARE: Final = _COVER_UPDATED | modes.UPDATED | SHARED
 """The locks that conflict with all that KEY_SHARE conflicts with."""
 
+_WRITING: Final = _COVER_UPDATED | modes.UPDATED | modes.EXCLUSIVE
 _SPACES: Final = 3
 """A transaction may hold so many times the locks of one space."""
 _SMALL_SHARE: Final = 100
@@ -87,7 +88,7 @@ class StatementLocks(LockOwner):
         """Whether the session is between statements, and has no queued lock. Any thread may ask."""
         return not (self._running.started or self._running.thread or self._queue)
 
-    def lock(self, needs: Iterable[Need], waits: bool = True, escalates: bool = True) -> bool:
+    def lock(self, needs: Iterable[Need], waits: bool = True, escalates: bool = True, is_claim: bool = False) -> bool:
         """Take locks with one call of each lock table. Without `waits`, return False if one is busy; others may stay."""
         if self._queue:
             self.settle()
@@ -95,10 +96,14 @@ class StatementLocks(LockOwner):
         remote: list[LockRequest] = []
         cluster = self.manager.cluster
         for space, keys, wanted in needs:
-            store, mode = self._engine.tables_by_id.get(space[1]), wanted if wanted > 0 else -wanted
+            store, mode = self._engine.tables_by_id.get(space[1]), modes.REPLACED if wanted == NEW_KEY else wanted
             if store is not None and (missing := self._missing(store, space, keys, mode) if self._held else (*keys,)):
                 self._key_count += len(missing)
-                if self._key_count > self._most_keys and escalates and self._escalate(store, space, missing, wanted):
+                if (
+                    self._key_count > self._most_keys
+                    and escalates
+                    and self._escalate(store, (space, missing, mode), wanted == NEW_KEY, is_claim)
+                ):
                     position = self.position
                     if not self.lock([(space, missing, mode)], waits, escalates=False):
                         return False
@@ -115,24 +120,23 @@ class StatementLocks(LockOwner):
         if count > self._most_keys:
             self._key_count, self._expects_many = self._key_count + count, True
 
-    def _escalate(self, store: StoredTable, space: Space, keys: Collection[Any], mode: int) -> bool:
-        """Lock all keys of a space in the place of some, or return False. Many new keys do not stop updates."""
-        is_expected, self._expects_many = self._expects_many, False
-        if (
-            space[0] == modes.EXCLUSION
-            or mode == modes.PROBE
-            or not self._engine.placement.allows_disk(store.definition)
-        ):
+    def _escalate(self, store: StoredTable, single: Need, are_new: bool, is_claim: bool) -> bool:
+        """Lock all keys of a space in the place of `single` ones, or return False. A claim does not wait for that."""
+        (space, keys, mode), is_expected, self._expects_many = single, self._expects_many, False
+        if mode == modes.PROBE or not self._engine.placement.allows_disk(store.definition):
             return False
-        needs: list[Need] = [(space, [ALL], KEY_SHARE if mode == NEW_KEY else mode)]
-        if abs(mode) & (modes.UPDATED | modes.REPLACED | modes.EXCLUSIVE):
-            needs.insert(0, (("unique", space[1]), [_LARGE_WRITER], modes.EXCLUSIVE))
-        count, most = len(self._held_keys(space, abs(mode))) + len(keys), self._most_keys
+        needs: list[Need] = [(("unique", space[1]), [_LARGE_WRITER], modes.EXCLUSIVE)] if mode & _WRITING else []
+        if space[0] != modes.EXCLUSION or self._engine.has_level_4():  # An older leader would take ALL for a value.
+            needs.append((space, [ALL], KEY_SHARE if are_new else mode))
+        count, most = len(self._held_keys(space, mode)) + len(keys), self._most_keys
         if is_expected or sum([len(one) for held in self._held.values() for one in held.values()]) > _SPACES * most:
             count *= _SMALL_SHARE
-        if count <= most and any(self._missing(store, *need) for need in needs):
+        if count <= most and (not needs or any(self._missing(store, *need) for need in needs)):
             return False
-        return self.lock(needs, escalates=False)
+        has_passed = any(ALL in self._held_keys(space, one) for one in (modes.FOR_UPDATE, modes.NO_KEY_UPDATE))
+        if has_passed and self.lock(needs, waits=False, escalates=False):  # It must not wait for rows that it skipped.
+            return True
+        return self.lock(needs, waits=not is_claim, escalates=False)
 
     def _missing(self, store: StoredTable, space: Space, keys: Collection[Any], mode: int) -> tuple[Any, ...]:
         """The keys that no lock of the transaction covers."""
@@ -232,8 +236,8 @@ class StatementLocks(LockOwner):
             return False
         if not self.waits and self._has_changed(transaction, store, keys, mode):
             return False
-        position = self.position
-        if not self.lock([(space, keys, mode)], waits=False, escalates=False):
+        position, escalates = self.position, self.waits and self._engine.has_level_4()
+        if not self.lock([(space, keys, mode)], waits=False, escalates=escalates, is_claim=True):
             return False
         if not self.waits and self._has_changed(transaction, store, keys, mode):  # The last holder has just committed.
             self.unlock_from(position)

@@ -104,7 +104,7 @@ class Session:
         if not self.plan:
             self.commit()
             return
-        count, waits = self.world.rng.choice([1, 1, 2]), self.world.rng.random() < 0.9
+        count, waits = self.world.rng.choice([1, 1, 2]), self.may_wait()
         wanted, self.plan = self.plan[:count], self.plan[count:]
         requests = [LockRequest(self.owner, self.space, {key}, mode, waits) for key, mode in wanted]
         request = self.pending = requests[0]
@@ -112,6 +112,9 @@ class Session:
         self.service.client.acquire(*requests)
         if self.world.rng.random() < 0.1:
             self.later(partial(self.time_out, request), 40)
+
+    def may_wait(self):
+        return self.world.rng.random() < 0.9
 
     def time_out(self, request):
         if self.pending is request:
@@ -298,6 +301,12 @@ class EscalatingSession(Session):
         first, second = rng.sample(KEYS, 2)
         self.plan = [(key, UPDATED) for key in rng.choice([(first,), (first, ALL), (first, ALL, second)])]
         self.key = second if len(self.plan) == 3 else first
+        self.skips = False
+
+    def may_wait(self):
+        """Like SKIP LOCKED, a session that has passed all holders does not wait for them later."""
+        self.skips = (self.skips and ALL in self.held) or not super().may_wait()
+        return not self.skips
 
     def commit_if_free(self):
         self.step()
@@ -306,7 +315,9 @@ class EscalatingSession(Session):
         return key in self.held
 
     def answered(self, key, mode, outcome):
-        if self.world.is_strict and outcome == DEADLOCK and key is ALL:
+        # The holder of all rows may need this session's row. After a change of leader, either can be the victim.
+        is_needed = any(ALL in other.held and other.key in self.held for other in self.world.live_sessions())
+        if self.world.is_strict and outcome == DEADLOCK and key is ALL and not is_needed:
             raise Violation(f"the escalation of session {self.owner} caused a deadlock")
         if outcome == GRANTED and ALL in self.held:
             self.service.client.unlock(LockRequest(self.owner, self.space, {key}, mode))
