@@ -168,7 +168,7 @@ class Database(EngineState):
             self.check_growth(changes, transaction.bytes_bound)
 
     def prepare_commit(
-        self, transaction: Transaction, announce: Callable[[PreparedCommit], None] | None = None
+        self, transaction: Transaction, announce: Callable[[PreparedCommit], None] | None = None, ends: bool = True
     ) -> PreparedCommit:
         """Validate and end a transaction, and return its pending commit for the replicated log.
 
@@ -178,6 +178,7 @@ class Database(EngineState):
             transaction: what to commit.
             announce: called with the prepared commit before anything is reserved, so that an interrupt on the way back
                 cannot lose it.
+            ends: False leaves a transaction without DDL open, so that it can be prepared again after an abort.
 
         Raises:
             ConflictError, IntegrityError: as ``Transaction.commit``; nothing is pending then.
@@ -216,9 +217,10 @@ class Database(EngineState):
                     self._prepare(transaction, prepared, changes)
         except _AlteredTableError:
             follow_remote_ddl(transaction)
-            return self.prepare_commit(transaction, announce)
+            return self.prepare_commit(transaction, announce, ends)
         finally:
-            transaction.end()
+            if ends:
+                transaction.end()
         return prepared
 
     def _prepare(self, transaction: Transaction, prepared: PreparedCommit, changes: Changes) -> None:

@@ -7,7 +7,7 @@
 4. Every node applies the entry in log order (:mod:`exdbsql.replication.state_machine`) with the same outcome (R2,
    deterministic certification). The origin finds the prepared transaction by its token and publishes its node-local
    rows in the same step.
-5. The committing thread receives the outcome.
+5. The committing thread receives the outcome. A conflict beside a staged commit can lead back to step 2 (R17).
 
 A detached node commits everything locally (:mod:`exdbsql.replication.detachment`).
 """
@@ -78,6 +78,7 @@ from exdbsql.replication.unshipped_rows import Receivers
 from exdbsql.schema.errors import (
     ClusterError,
     CommitOutcomeUnknownError,
+    ConflictError,
     Error,
     NoQuorumError,
 )
@@ -87,6 +88,7 @@ from exdbsql.schema.types import codec
 _UNTESTED_BYTES: Final = 16 << 10
 """The margin of the reserve covers shorter commands."""
 
+_ATTEMPTS: Final = 5
 _NEVER_REACHED: Final = 2**62
 """A number that no incarnation gives to a proposal."""
 
@@ -420,7 +422,7 @@ class Replication:
         if self._detachment is None and self.node.can_commit():
             self._relay.send(self.node, sent)
 
-    def commit(self, transaction: Transaction, sent: Sent | None = None) -> None:
+    def commit(self, transaction: Transaction, sent: Sent | None = None, attempt: int = 1) -> None:
         """Commit a transaction; it is over either way. With notifications (`sent`), it always uses the log.
 
         Raises:
@@ -478,7 +480,7 @@ class Replication:
                 elif large is not None:
                     work = partial(rehearse_transaction, self._engine, transaction, transaction.rehearsal())
                     run_cancellable(transaction, work)
-                prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
+                prepared = self._prepare(token, transaction)
                 command = self._command_of(token, prepared, transaction, ahead)
             command = self._complete_command(token, prepared, command, sent, logged)
         except BaseException:  # an interrupt too: nothing has been proposed
@@ -489,17 +491,31 @@ class Replication:
             if large is not None:
                 large.close()
             raise
+        repeats = False
         try:
+            if transaction.is_open and locks is not None:
+                locks.releases = False
             outcome = self._submit(command, token, locks)
+            repeats = transaction.is_open and isinstance(outcome, ConflictError) and attempt < _ATTEMPTS
         finally:
+            if transaction.is_open and not repeats:
+                transaction.end()
             if large is not None:
                 large.close()
         if outcome is not None and isinstance(outcome, Error):
             self._settle(token, committed=False)
             if self.log.early is not None:  # an entry that has lost its locks does not reach its parts
                 self.log.early.drop(ahead)
-            raise outcome
-        self._settle(token, committed=True)
+            if not repeats:
+                raise outcome
+            self.commit(transaction, sent, attempt + 1)
+        else:
+            self._settle(token, committed=True)
+
+    def _prepare(self, token: bytes, transaction: Transaction, own_stages: int = 0) -> PreparedCommit:
+        """Another staged commit can cause a false conflict, so a transaction with waiting locks stays open beside one."""
+        ends = not transaction.takes_locks or len(self.log.stages.by_id) <= own_stages
+        return self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token), ends)
 
     def _complete_command(
         self, token: bytes, prepared: PreparedCommit, command: bytes, sent: Sent | None, logged: ExitStack | None
@@ -580,7 +596,7 @@ class Replication:
             rehearse_commit(self._engine, transaction, Peers(self.node, self.log, self._part_prefix), rows.stage)
 
         run_cancellable(transaction, send_and_rehearse)
-        prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
+        prepared = self._prepare(token, transaction, own_stages=1)
         return prepared, staged_command(token, prepared, transaction.builds, rows)
 
     def _may_stage(self, activates: bool) -> bool:

@@ -24,7 +24,7 @@ from exdbsql.replication import large_rows, staged_rows
 from exdbsql.replication.rehearsals import staged_plan_of
 from exdbsql.replication.stage_sender import slices_of
 from exdbsql.replication.stages import DISCARD, JOIN, PART, STAGING, staging_command
-from exdbsql.replication.state_machine import staged_command
+from exdbsql.replication.state_machine import staged_command, transaction_command
 from exdbsql.schema.errors import Error
 from logged_ddl import execute_ddl
 
@@ -175,6 +175,37 @@ class RehearsingMachine(StagingMachine):
         return result
 
 
+class RepeatingMachine(StagingMachine):
+    """Half of the transactions stay open until their outcome, and commit again after an abort."""
+
+    def __init__(self, node_id):
+        super().__init__(node_id)
+        self._proposed, self.repeated = {}, 0
+
+    def _commit(self, transaction):
+        if transaction.catalog is not None or self._rng.random() < 0.5:
+            return super()._commit(transaction)
+        token = bytes(8) + self._rng.randbytes(8)
+        try:
+            prepared = self.replication._prepared[token] = self.engine.prepare_commit(transaction, ends=False)
+        except Error:
+            return transaction.rollback()
+        self._proposed[command := transaction_command(token, prepared)] = transaction
+        return command
+
+    def apply(self, index, origin, command):
+        result, transaction = super().apply(index, origin, command), self._proposed.pop(command, None)
+        if transaction is not None and isinstance(result, Error):
+            self._repeat(transaction)
+        elif transaction is not None:
+            transaction.end()
+        return result
+
+    def _repeat(self, transaction):
+        self._open.append(transaction)
+        self.repeated += 1
+
+
 class PiecesMachine(StagingMachine):
     level = large_rows.ROW_PIECES
 
@@ -220,6 +251,20 @@ def test_staged_commits_are_atomic_and_certified(seeds):
         run_seed(seed, machine=StagingMachine, ranks=(1, 1, 1), disks=seed % 2 == 1, kind=RivalWorld) for seed in seeds
     )
     assert sum(node.machine.staged_commits for world in worlds for node in world.nodes if node.up)
+
+
+@pytest.mark.parametrize("seeds", SEEDS[1:])
+def test_a_repeated_commit_hides_no_conflict(seeds):
+    worlds = (run_seed(seed, machine=RepeatingMachine, ranks=(1, 1, 1), kind=RivalWorld) for seed in seeds)
+    assert sum(node.machine.repeated for world in worlds for node in world.nodes if node.up)
+
+
+@pytest.mark.soak
+def test_a_repeated_commit_that_has_lost_its_snapshot_is_found(monkeypatch):
+    monkeypatch.setattr(RepeatingMachine, "_repeat", lambda self, txn: (txn.move_snapshot(), self._open.append(txn)))
+    assert (
+        first_failure(range(20), lambda replica: None, RepeatingMachine, ranks=(1, 1, 1), kind=RivalWorld) is not None
+    )
 
 
 def test_a_rehearsal_stops_waiting_for_a_stage_that_is_gone():

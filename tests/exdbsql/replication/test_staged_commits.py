@@ -4,7 +4,7 @@ import itertools
 import shutil
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from functools import partial
 
 import pytest
@@ -117,6 +117,40 @@ def test_only_real_conflicts_abort_the_commits_in_flight_beside_a_load(made, mon
     updated, inserted, duplicate = map(made.node(1).submit, commands)
     assert (updated, inserted, duplicate.sqlstate) == (None, None, "40001")
     assert count(made) == ROWS
+
+
+@pytest.mark.parametrize(
+    ("setup", "rows"),
+    [
+        ("SELECT", 1),
+        pytest.param("SELECT", ROWS // 2, marks=pytest.mark.slow),
+        pytest.param("CREATE UNIQUE INDEX ON t (upper(name))", 1, marks=pytest.mark.slow),
+    ],
+)
+def test_a_commit_with_waiting_locks_survives_a_large_one_that_overtakes(made, monkeypatch, setup, rows):
+    monkeypatch.setattr(staged_rows, "LISTED_KEYS", 0)
+    con, other, third = map(made.connect, range(3))
+    for text in (setup, LOAD):
+        con.execute(text)
+    assert count(made) == ROWS
+    update, parts = "UPDATE t SET name = -id WHERE id % 2 =", staged_rows.OutgoingRows.parts
+    for text in ("SET row_locks = wait", "BEGIN", "INSERT INTO l VALUES (1)", f"{update} 0 AND id <= {2 * rows}"):
+        other.execute(text)
+    submit, free_rows = made.node(1).submit, []
+
+    def overtaken(*given, **options):
+        pause.close()
+        free_rows.append(third.execute("SELECT id FROM t WHERE id = 2 FOR UPDATE SKIP LOCKED").fetchall())
+        return submit(*given, **options)
+
+    with ExitStack() as pause:
+        pause.enter_context(paused_load(made, monkeypatch, con, f"{update} 1"))
+        monkeypatch.setattr(staged_rows.OutgoingRows, "parts", parts)
+        monkeypatch.setattr(made.node(1), "submit", overtaken)
+        other.execute("COMMIT")
+    assert free_rows == [[], []]
+    assert everywhere(made, "SELECT count(*) FROM t WHERE name LIKE '-%'") == (ROWS // 2 + rows,)
+    assert other.execute("TABLE l").fetchall() == [(1,)]
 
 
 @pytest.mark.slow
