@@ -322,9 +322,9 @@ class Pipeline:
         """
         block, locks = self._block, self._locks
         self.running_tables, commits = planned.tables, block.procedure_commits
+        is_batch = call is not planned.run and planned.writes
         if locks.ordered is not None:
-            rows = None if call is planned.run or not planned.writes else len(values)
-            in_context = partial(locks.ordered.run, planned, rows, in_context)
+            in_context = partial(locks.ordered.run, planned, len(values) if is_batch else None, in_context)
         if planned.statement.routes_rows and locks.waits:
             call = partial(run_routing, block, self._locked_under, call)
         try:
@@ -337,7 +337,7 @@ class Pipeline:
             if transaction.catalog is not None:
                 transaction.note_reads(planned.read_tables)
             if transaction.snapshot < self._engine.rebuilt_at:
-                self._check_tables(planned, transaction)
+                self._check_tables(planned, transaction, None if is_batch else values)
             is_logged = transaction.log is not None
             arguments = (run_logged, block, planned, call, values) if is_logged else (call, transaction, values)
             if self._in_cluster and planned.may_change_node_local:
@@ -374,13 +374,15 @@ class Pipeline:
         in_context = partial(in_context, self._guard.date_style.run)  # The failed attempt may have changed the style.
         return self._execute_alone(planned, call, values, in_context, conflicts)
 
-    def _check_tables(self, planned: PlannedStatement, transaction: Transaction) -> None:
+    def _check_tables(self, planned: PlannedStatement, transaction: Transaction, values: Any) -> None:
         """Under READ COMMITTED, start over if DDL on a table that is not locked has come just after the snapshot."""
         is_late = transaction.snapshot < self._engine.altered_at or transaction.takes_locks
         if is_late and transaction.isolation == READ_COMMITTED and not (transaction.catalog or transaction.emptied):
             self._locks.settle()
             self._await_replaced_tables(planned, transaction)
-        if not self._plans.check_tables(planned, transaction):
+        if not self._plans.check_tables(
+            planned, transaction, partial(self._guard.in_own_context, planned.locks_for, values)
+        ):
             raise DefinitionsChanged
 
     def _await_replaced_tables(self, planned: PlannedStatement, transaction: Transaction) -> None:
@@ -479,9 +481,9 @@ class Pipeline:
         """Run a plan within a utility statement, or `call` in its place."""
         self.check_may_run(planned)
         before = self._engine.dictionary
-        self.lock_weakly(planned.locks_for(None if call and planned.writes else values))
+        self.lock_weakly(wanted := planned.locks_for(None if call and planned.writes else values))
         transaction.note_reads(planned.read_tables)
-        transaction.check_tables(planned.tables)
+        transaction.check_tables(planned.locked_tables(wanted) if self._locks.waits else planned.tables)
         if planned.writes and transaction.log is not None:
             transaction.log.append(None)
         call = call or planned.statement.call

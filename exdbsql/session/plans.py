@@ -24,7 +24,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import long_names
 from exdbsql.schema.base.isolation_levels import READ_COMMITTED, SERIALIZABLE
-from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
+from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, TableLocks
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, NoQuorumError, ProgrammingError
@@ -191,7 +191,9 @@ class SessionPlans:
         else:
             self.planned = self.statements.planned if identity is None else self.statements.authorized(identity)
 
-    def check_tables(self, planned: PlannedStatement, transaction: Transaction) -> bool:
+    def check_tables(
+        self, planned: PlannedStatement, transaction: Transaction, locks: Callable[[], TableLocks]
+    ) -> bool:
         """Like `Transaction.check_tables`, but a query gets the former rows. Return False if it needs a new plan."""
         try:
             transaction.check_tables(planned.tables)
@@ -199,7 +201,10 @@ class SessionPlans:
             certifies_reads = transaction.isolation == SERIALIZABLE and not transaction.is_read_only
             is_other = transaction.isolation == READ_COMMITTED or transaction is not self._block.transaction
             if planned.changes_rows or transaction.catalog is not None or certifies_reads or is_other:
-                raise
+                if is_other or not transaction.takes_locks:
+                    raise
+                transaction.check_tables(planned.locked_tables(locks()))  # Routing checks each further partition.
+                return self._old is None or planned.dictionary is self.catalog.dictionary
             if self._old is None:
                 self._old, self._block.has_old_tables = SnapshotCatalog(transaction), True
                 self.choose_catalog()

@@ -92,6 +92,7 @@ class PartitionWriter:
             self._locked.add(leaf)
             if (lock := self._txn.given_values.lock_leaf) is not None:
                 lock(leaf)
+                self._txn.check_tables((leaf.table.name,))
         return leaf
 
     def before_insert(self, row: Row) -> Row | None:

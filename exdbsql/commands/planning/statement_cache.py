@@ -168,6 +168,11 @@ class PlannedStatement:
         """`table_locks`, and the locks on the partitions that it scans with these values, or with any."""
         return self.table_locks.union(*[locks(values) for locks in self.statement.partition_locks])
 
+    def locked_tables(self, locks: TableLocks) -> list[str]:
+        """`tables` without the partitions that a result of `locks_for` omits."""
+        ids, tables = dict(locks), self.dictionary.tables
+        return [name for name in self.tables if tables[name].partition_of is None or tables[name].id in ids]
+
     def spool(self, transaction: Transaction, values: tuple[Any, ...]) -> Any:
         """Like `run`, but a large result from tables on disk is a `RowFile`."""
         statement = self.statement

@@ -215,7 +215,7 @@ class NestedPlan:
                     is_outdated = txn.snapshot != self._engine.head[0]
                 if is_outdated:
                     return self._before_run(txn, values)
-            if not plans.check_tables(planned, txn):
+            if not plans.check_tables(planned, txn, partial(self.locks_for, values)):
                 return self._before_run(txn, values)
         return planned
 
