@@ -115,7 +115,7 @@ def reads_after_writes(bound: BoundStatement) -> bool:
 
 def has_batches(bound: BoundStatement, change: Change, *, is_observed: bool) -> bool:
     """Whether a change may have more rows than fit into memory."""
-    if change.row.is_view or has_one_row(change.source):
+    if has_one_row(change.source):
         return False
     if bound.is_batch:  # Otherwise COPY runs the statement once for each batch.
         return only_inserts(bound) and (is_observed or references_itself(change.row.table))

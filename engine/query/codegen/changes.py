@@ -196,7 +196,7 @@ class ChangeCompiler:
             body += [*self._counting("rows"), *self._inserting("rows")]
         reads = self.writes_singly or steps.reads_tables((change.source,)) or any(called_routines(change.source))
         head = f"for rows in source_batches(txn, {self.store}, rows, {reads}):"
-        head = self._target_batches("rows") if self.on_demand else head
+        head = self._target_batches("rows") if self.on_demand or change.row.is_view else head
         return [f"rows = {source}", *self._batches(head, body, has_seen=has_seen)]
 
     def _source(self, change: Insert) -> str:
@@ -206,7 +206,8 @@ class ChangeCompiler:
         if self.on_demand:
             return self.rows.iterators.iterator(source, frame)
         if self.has_batches:
-            return self.rows.on_demand(source, frame)
+            rows = self.rows.on_demand(source, frame)
+            return f"all_found(txn, None, iter({rows}))" if change.row.is_view else rows
         if change.row.is_view or self.statement.bound.is_batch:
             return self.rows.rows(source, frame)
         return f"{self.store}.sharing.many({self.rows.on_demand(source, frame)})"

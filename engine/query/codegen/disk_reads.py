@@ -10,7 +10,7 @@ from exdbsql.engine.partitions.tree import PartitionTree, tree_of
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.codegen.spilling import may_read_many
 from exdbsql.engine.query.ir.expressions import Column
-from exdbsql.engine.query.ir.plan import CteScan, Derived, HashAccess, Scan, SetOperation, Values, walk
+from exdbsql.engine.query.ir.plan import CteScan, Derived, HashAccess, Limit, Scan, SetOperation, Values, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Insert
 from exdbsql.engine.query.ir.volatility import evaluated_parts, locks_rows
 from exdbsql.engine.query.parser.nesting import deeply
@@ -31,12 +31,11 @@ def scanned_stores(bound: BoundStatement, catalog: Catalog) -> list[StoredTable 
 
 
 def expect_disk(module: Module, bound: BoundStatement) -> None:
-    """Make a module that of a spilling form. A row that awaits a lock holds the function of its recheck, and cannot spill."""
+    """Make a module that of a spilling form."""
     parts = evaluated_parts(bound)
     module.reads_disk, nodes, locks = True, list(walk(parts)), locks_rows(parts)
-    module.spills = (
-        not locks and sum(isinstance(one, (Derived, CteScan, SetOperation)) for one in nodes) <= _MOST_NESTED
-    )
+    module.spills = sum(isinstance(one, (Derived, CteScan, SetOperation)) for one in nodes) <= _MOST_NESTED
+    module.below_locks = {id(part) for one in nodes if type(one) is Limit and one.locks for part in walk(one.child)}
     scans = [node for node in nodes if isinstance(node, Scan)]
     # A recheck and the key of a hash table read the columns of the conditions that an access path ensures.
     ensured = [

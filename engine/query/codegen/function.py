@@ -59,10 +59,10 @@ def compile_statement(
         result = StatementCompiler(module, rows, bound).compile()
     else:
         assert bound.query is not None
-        if spools and module.spills:
+        if (spools or module.below_locks) and module.spills:
             result = rows.spilling.buffered(rows.iterators.iterator(bound.query, module.root))
         else:
-            result = rows.locks.all_rows(bound.query, module.root) or rows.rows(bound.query, module.root)
+            result = rows.rows(bound.query, module.root)
     compiled = _compiled(module, switch, result)
     if module.reader != "txn" or bound.has_triggers or needs_start:
         return CompiledFunction(compiled.length, compiled.listing, with_statement_start(compiled.call))

@@ -43,7 +43,7 @@ class IteratorCompiler:
         if spilling.applies(plan) and (plan not in self.module.pipelined or isinstance(plan, Sort)):
             return spilling.iterator(plan, frame)
         if plan not in self.module.pipelined:
-            return self.rows.locks.all_rows(plan, frame) or self.rows.rows(plan, frame)
+            return self.rows.rows(plan, frame)
         match plan:
             case Project():
                 if count := self.module.pipelined.first_rows(plan):

@@ -42,15 +42,8 @@ class LockCompiler:
         """Whether the rows of a node end with a trace."""
         return id(plan) in self._traced
 
-    def all_rows(self, plan: Plan, frame: Frame) -> str:
-        """Source of a list or a `RowFile` if a node locks any number of rows on disk, or else ""."""
-        is_allowed = self.module.reads_disk and not self.is_traced(plan)
-        if not (is_allowed and isinstance(plan, Limit) and plan.locks and plan.limit is plan.offset is None):
-            return ""
-        return self.rows.spilling.buffered(self.locked_rows(plan, "None", "None", frame, is_lazy=True))
-
-    def locked_rows(self, plan: Limit, offset: str, stop: str, frame: Frame, *, is_lazy: bool = False) -> str:
-        """Source of the rows of a Limit with locks: an iterator if it is pipelined, or else a list."""
+    def locked_rows(self, plan: Limit, offset: str, stop: str, frame: Frame) -> str:
+        """Source of the rows of a Limit with locks: an iterator if it is pipelined, or else a sequence."""
         module = self.module
         tables = [self._table(plan, one) for one in plan.locks]
         stop = frame.assign("stop", stop)
@@ -61,7 +54,9 @@ class LockCompiler:
             wanted = "1" if plan in module.pipelined else f"{stop} and {stop} - count"
         locks = f"{module.bind('QueryLocks', QueryLocks)}(txn, {module.reader}, {module.bind('locked', tables)})"
         rows = f"islice({locks}.rows({source}, {len(output_columns(plan))}, lambda count: {wanted}), {offset}, {stop})"
-        return rows if is_lazy or plan in module.pipelined else f"list({rows})"
+        if plan in module.pipelined:
+            return rows
+        return self.rows.spilling.buffered(rows) if self.rows.spilling.applies(plan) else f"list({rows})"
 
     def _table(self, plan: Limit, lock: RowLock) -> LockedTable:
         catalog = self.module.database

@@ -39,6 +39,7 @@ class Module(Namespace):
         reader: the variable through which it reads tables.
         reads_disk: whether its scans must not list a table.
         spills: whether its other nodes must not list their input either (`spilling`).
+        below_locks: the identities of the nodes that cannot spill, because their rows may hold a recheck function.
         used_columns: the positions that a scan must decode, by relation. Other relations need all.
     """
 
@@ -59,6 +60,7 @@ class Module(Namespace):
     reader: str = "txn"
     reads_disk: bool = False
     spills: bool = False
+    below_locks: set[int] = field(default_factory=set)
     used_columns: dict[int, frozenset[int]] = field(default_factory=dict)
 
     def __post_init__(self) -> None:

@@ -52,7 +52,8 @@ class SpillingCompiler:
 
     def applies(self, plan: p.Plan) -> bool:
         """Whether the rows of a node must not be listed."""
-        return self.module.spills and not isinstance(plan, _ALWAYS_LISTS) and any(map(may_read_many, p.walk(plan)))
+        may_spill = self.module.spills and id(plan) not in self.module.below_locks
+        return may_spill and not isinstance(plan, _ALWAYS_LISTS) and any(map(may_read_many, p.walk(plan)))
 
     def area(self) -> str:
         """The variable of the statement's `WorkArea`."""

@@ -40,7 +40,7 @@ class TargetRows:
             isinstance(node, (FunctionScan, ProjectSet)) or (self._module.reads_disk and _finds_many(node))
             for node in walk(change.source)
         )
-        self._may_spill = is_large and not (on_demand or change.row.is_view or has_one_row(change.source))
+        self._may_spill = is_large and not (on_demand or has_one_row(change.source))
         if not isinstance(change, Merge):
             streams.scans.expect_change(change.source)
         if self._may_spill:
@@ -77,7 +77,8 @@ class TargetRows:
         else:
             items = f"({self._item}) {self._streams.joined(clauses + choosing)}"
             if self._may_spill:
-                self._frame.add(f"found = all_found(txn, {self._module.store(self._change.row.table.name)}, ({items}))")
+                store = None if self._change.row.is_view else self._module.store(self._change.row.table.name)
+                self._frame.add(f"found = all_found(txn, {store}, ({items}))")
             else:
                 self._frame.add(f"found = ({items})" if self._on_demand else f"found = [{items}]")
 

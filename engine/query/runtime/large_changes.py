@@ -17,10 +17,10 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.writes.rows import Changed
 
 
-def all_found(txn: Transaction, store: StoredTable, items: Iterator[Any]) -> list[Any] | RowFile:
-    """Read all items of a change."""
-    first = [*islice(items, few := FEW_ROWS if store.is_on_disk else pending_rows.ONE_BATCH)]
-    if len(first) < few or not txn._database.placement.allows_disk(store.definition):
+def all_found(txn: Transaction, store: StoredTable | None, items: Iterator[Any]) -> list[Any] | RowFile:
+    """Read all items of a change. A view has no `store`."""
+    first = [*islice(items, few := FEW_ROWS if store is None or store.is_on_disk else pending_rows.ONE_BATCH)]
+    if len(first) < few or not pending_rows.may_spill(txn, store):
         first += items
         return first
     return buffered(work_area(txn), chain(first, items))

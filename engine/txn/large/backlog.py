@@ -109,6 +109,15 @@ class SpilledKeys:
 
 
 Keys = set[Any] | SpilledKeys
+RowsByKey = dict[Any, Any] | SpilledMap
+
+
+def bounded_rows(txn: "Transaction", rows: RowsByKey) -> RowsByKey:
+    """Return the rows, on disk if they are too large."""
+    if isinstance(rows, dict) and len(items := rows.items()) > room_for(txn, items):
+        rows = SpilledMap(txn._database.disk)
+        rows.update(items)
+    return rows
 
 
 def bounded_keys(txn: "Transaction", keys: Keys) -> Keys:

@@ -84,9 +84,15 @@ def sized_batches(rows: Iterable[Row], measure: Measure) -> Iterator[tuple[list[
         count = min(BATCH_ROWS, BATCH_BYTES * len(batch) // (size + 1) + 1)
 
 
-def target_batches(txn: Transaction, store: StoredTable, items: Iterable[Any]) -> Iterator[Iterable[Any]]:
+def may_spill(txn: Transaction, store: StoredTable | None) -> bool:
+    """Whether a change may use the disk. None stands for a view, whose triggers can write to any table."""
+    placement, disk = txn._database.placement, txn._database.disk
+    return (disk.is_open or placement.budget is not None) if store is None else placement.allows_disk(store.definition)
+
+
+def target_batches(txn: Transaction, store: StoredTable | None, items: Iterable[Any]) -> Iterator[Iterable[Any]]:
     """Divide the items of a change into batches that write about `BATCH_BYTES`. No item is read before its turn."""
-    if not txn._database.placement.allows_disk(store.definition):
+    if not may_spill(txn, store):
         yield items
         return
     rest, count = iter(items), min(_FIRST_ROWS, ONE_BATCH)

@@ -50,7 +50,7 @@ def run_after(statement: "Statement", events: Events, store: StoredTable) -> Non
         for reference in incoming:
             if statement.moved and reference.tree is not None and triggers.event == "DELETE":
                 for key, old, _, _ in part:
-                    new = statement.moved.get((store, key))
+                    new = statement.moved.get((store.definition.id, key), None)
                     if gone := _gone(reference, [(key, old, new, None)]):
                         _act(statement, reference, gone, deletes=new is None)
             elif gone := _gone(reference, part):

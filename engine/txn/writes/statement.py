@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.base.keys import same
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.large.backlog import Backlog, Keys, Part, bounded_keys, room_for
+from exdbsql.engine.txn.large.backlog import Backlog, Keys, Part, RowsByKey, bounded_keys, bounded_rows, room_for
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.row_locks import catch_up
 from exdbsql.engine.txn.transaction import Transaction
@@ -67,7 +67,7 @@ class Statement:
     Attributes:
         checks: the pending checks of foreign keys, with their arguments. Without triggers, they follow all actions.
         rewritten: the updated rows that the transaction had written before.
-        moved: the new versions of the referenced rows that have left a partition, by their former place.
+        moved: the new versions of the referenced rows that have left a partition, by its id and their former key.
     """
 
     _open: Events | None = None
@@ -75,7 +75,7 @@ class Statement:
     _unspilled = 0
     _latest: Sequence[RowEvent] = ()
     _keeps_events = False
-    moved: dict[tuple[StoredTable, Key], Row] | None = None
+    moved: RowsByKey | None = None
 
     def __init__(
         self, txn: Transaction, relations: Mapping[str, RelationTriggers] | None = None, names: tuple[str, ...] = ()
@@ -287,7 +287,7 @@ class Statement:
         """Add a row to `moved`."""
         if self.moved is None:
             self.moved = {}
-        self.moved[store, key] = new
+        self.moved.update([((store.definition.id, key), new)])
 
     # Spilling
 
@@ -309,6 +309,7 @@ class Statement:
         self._unplaced, self._unchecked, self.checks, self._unspilled = [], {}, [], 0
         self.rewritten = {store: bounded_keys(txn, keys) for store, keys in self.rewritten.items()}
         self._changed = self._changed and bounded_keys(txn, self._changed)
+        self.moved = self.moved and bounded_rows(txn, self.moved)
         for transition in self._transitions.values():
             transition.spill(txn)
 

@@ -36,6 +36,12 @@ CREATE TABLE t (LIKE old, PRIMARY KEY (id)) PARTITION BY HASH (id);
 CREATE TABLE t0 PARTITION OF t FOR VALUES WITH (MODULUS 2, REMAINDER 0);
 CREATE TABLE t1 PARTITION OF t FOR VALUES WITH (MODULUS 2, REMAINDER 1);
 INSERT INTO t TABLE old"""
+VIEW = FUNCTION.format("INSERT INTO log VALUES (OLD.n, NEW.id); DELETE FROM t WHERE id = OLD.id + 1") + (
+    "CREATE VIEW v AS TABLE t;\nCREATE TRIGGER a INSTEAD OF INSERT OR UPDATE OR DELETE ON v FOR EACH ROW EXECUTE FUNCTION f()"
+)
+EXCLUSION = "ALTER TABLE log ADD EXCLUDE USING gist (int4range(a, b) WITH &&)"
+BOOKINGS = "INSERT INTO log SELECT id * 2, id * 2 + 2 FROM t"
+QUEUE = "DELETE FROM t WHERE id IN (SELECT id FROM t FOR UPDATE SKIP LOCKED)"
 SERIES = "generate_series({N} / 2, {N} * 3 / 2) g"
 UPSERT = f"INSERT INTO t SELECT g, g, 1 FROM {SERIES} ON CONFLICT (id) DO UPDATE SET n = t.n + excluded.n"
 MERGE = f"""MERGE INTO t USING {SERIES} ON id = g WHEN MATCHED AND n = 1 THEN DELETE
@@ -75,8 +81,17 @@ CHANGES = {
         "UPDATE t SET n = 9;\nUPDATE t SET n = 8 WHERE n = 9;\nDELETE FROM t WHERE n > 7",
     ),
     "for update": ("", "SELECT * FROM t FOR UPDATE"),
+    "nowait": ("", "SELECT * FROM t FOR SHARE NOWAIT"),
+    "skip locked": ("", QUEUE),
+    "exclusion": (EXCLUSION, BOOKINGS),
+    "insert into view": (VIEW, "INSERT INTO v TABLE t RETURNING *"),
+    "update of view": (VIEW, "UPDATE v SET id = -id RETURNING *"),
+    "delete from view": (VIEW, "DELETE FROM v"),
+    "moved parents": (f"{HASHED};\n{children('ON UPDATE CASCADE', 'least(id, 99)')}", "UPDATE t SET id = -id"),
 }
 BORDER_CASES = {
+    "merge into view": (VIEW, MERGE.replace("INTO t", "INTO v")),
+    "view of a series": (VIEW, f"WITH i AS (INSERT INTO v SELECT g FROM {SERIES} RETURNING id) TABLE i"),
     "upsert of partitions": (HASHED, UPSERT),
     "upsert of partitions twice": (HASHED, UPSERT.replace("g, g,", "-g % {N}, g,")),
     "merge of partitions": (HASHED, MERGE.replace("DELETE", "DO NOTHING")),
@@ -140,6 +155,7 @@ def test_batches_do_not_change_the_result(connect, monkeypatch, place, name):
 
 
 @pytest.mark.soak
+@pytest.mark.timeout(400)
 @pytest.mark.parametrize("name", CHANGES)
 def test_memory_does_not_grow_with_the_rows(connect, monkeypatch, name):
     monkeypatch.setattr("exdbsql.engine.durability.checkpoints.Checkpoints.is_due", False)
@@ -218,6 +234,54 @@ def test_a_waiter_runs_again_instead_of_missing_a_row_whose_new_key_is_not_recor
         update = blocked(pool, other, "UPDATE t SET n = 9 WHERE u = 1000", con)
         con.execute("COMMIT")
         assert update.result() == 1
+
+
+@pytest.mark.parametrize("clause", ["", "INITIALLY DEFERRED"])
+@pytest.mark.parametrize("is_large_first", [True, False])
+def test_a_load_locks_the_values_of_an_exclusion_constraint(connect, is_large_first, clause):
+    con, other, small = connect(), connect(), "INSERT INTO log VALUES (1999, 2001)"
+    first, second = (BOOKINGS, small) if is_large_first else (small, BOOKINGS)
+    run(con, f"{TABLES};\n{EXCLUSION} {clause};\nBEGIN;\n{first}", 1000)
+    with ThreadPoolExecutor() as pool:
+        insert = blocked(pool, other, second, con)
+        con.execute("COMMIT")
+        assert insert.result() == "23P01"
+
+
+def test_skip_locked_escalates_without_a_wait(connect):
+    con, other = connect(), connect()
+    run(other, f"{TABLES};\nBEGIN;\nSELECT FROM t WHERE id IN (3, 90) FOR UPDATE")
+    assert outcome(con, "SELECT FROM t WHERE id > 3 FOR UPDATE NOWAIT") == "55P03"
+    assert outcome(con, f"SET lock_timeout = 1000;\nBEGIN;\n{QUEUE}") == 98
+    assert outcome(other, f"COMMIT;\n{QUEUE}") == 0
+    assert outcome(con, "COMMIT;\nSELECT id FROM t") == [(3,), (90,)]
+
+
+def test_a_waiting_writer_does_not_deadlock_with_a_change_of_selected_rows(connect):
+    con, other = connect(), connect()
+    run(con, f"{TABLES};\nBEGIN;\nSELECT FROM t FOR UPDATE")
+    with ThreadPoolExecutor() as pool:
+        update = blocked(pool, other, "UPDATE t SET n = 0", con)
+        assert outcome(con, "DELETE FROM t WHERE id > 1;\nCOMMIT") == 0
+        assert update.result() == 1
+
+
+@pytest.mark.parametrize("earlier", ["", "TABLE t"])
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        (
+            "UPDATE t SET u = 0 WHERE n = 2;\nDO 'BEGIN DELETE FROM t WHERE n = 0; END';\nINSERT INTO t VALUES (0, 0, 4)",
+            [(3,)],
+        ),
+        ("UPDATE t SET n = 1 WHERE n = 2", "40001"),
+        ("DELETE FROM t", "40001"),
+    ],
+)
+def test_an_old_snapshot_changes_the_partitions_that_ddl_has_left_alone(connect, earlier, change, expected):
+    run(con := connect(), f"{TABLES};\n{PARTITIONS};\nBEGIN ISOLATION LEVEL REPEATABLE READ;\nTABLE log", 10)
+    connect().execute("ALTER TABLE t1 ADD CHECK (u > 0)")
+    assert outcome(con, f"{earlier};\n{change};\nCOMMIT;\nSELECT count(*) FROM t WHERE u = 0 OR n = 0") == expected
 
 
 def test_a_savepoint_releases_the_lock_on_all_rows(connect):
