@@ -134,6 +134,7 @@ class Reads(View):
 
     def _lists(self, store: StoredTable, positions: Sequence[int]) -> list[list[Any]] | None:
         """Rows and columns from lists that the table keeps; None if they do not have what this transaction sees."""
+        self.record_scan(store)
         database = self._database
         room = None if database.memory_limit is None else database.room_for_scans()
         overlay = self.by_table.get(store)
@@ -149,6 +150,7 @@ class Reads(View):
 
     def count(self, store: StoredTable) -> int:
         """How many rows there are."""
+        self.record_scan(store)
         known, overlay = store.count_at(self.snapshot), self.by_table.get(store)
         if known is not None:
             for writes in () if overlay is None else batches_of(overlay.writes):
@@ -161,6 +163,7 @@ class Reads(View):
         return sum(map(len, TableScan(self, store).batches())) if is_large(store) else len(self._merged(store))
 
     def _merged(self, store: StoredTable) -> Mapping[Key, Row]:
+        self.record_scan(store)
         return store.rows_at(self.snapshot, self.by_table[store].writes if store in self.by_table else None)
 
     def seek(self, index: Index, value: Any, columns: frozenset[int] | None = None) -> Iterable[Row]:
@@ -203,6 +206,7 @@ class Reads(View):
         self, store: StoredTable, branches: Sequence[Branch], most: int, with_keys: bool
     ) -> Iterable[Any] | None:
         """Rows, or items, that include all matches in inverted indexes. None if there may be more than `most`."""
+        self.record_scan(store)  # Other nodes have other terms.
         if self.snapshot < store.changed_at < NEWEST:
             keys = search_old(self, store, branches, most, self._database.head[0])
         else:
@@ -324,9 +328,7 @@ class Reads(View):
         columns: frozenset[int] | None = None,
     ) -> Iterable[tuple[Key, Row]]:
         """As `range`, with the keys."""
-        return Reads.range(
-            self, index, low, high, low_inclusive, high_inclusive, reverse, nulls, None, False, True, columns
-        )
+        return self.range(index, low, high, low_inclusive, high_inclusive, reverse, nulls, None, False, True, columns)
 
     def _may_see_null(self, index: Index) -> bool:
         """Whether a visible row may have NULL in a single-column index."""

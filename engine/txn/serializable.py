@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.index import Index
-from exdbsql.engine.mvcc.tables.inverted_scan import Branch
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.read_set import Range, ReadSet, TableReads
@@ -161,41 +160,6 @@ class SerializableTransaction(Transaction):
         """Record that a result depends on all rows of a table."""
         self._reads_of(store).read_all()
 
-    def rows(self, store: StoredTable) -> Collection[Row]:
-        """All rows, in no particular order."""
-        self._reads_of(store).read_all()
-        return super().rows(store)
-
-    def scan(self, store: StoredTable) -> Sequence[Row]:
-        """All rows, in a list that may be shared."""
-        self._reads_of(store).read_all()
-        return super().scan(store)
-
-    def columns(self, store: StoredTable, *positions: int) -> list[list[Any]]:
-        """Some columns of all rows."""
-        self._reads_of(store).read_all()
-        return super().columns(store, *positions)
-
-    def fixed_columns(self, store: StoredTable, *lists: tuple[int, list[Any], int]) -> list[list[int]] | None:
-        """Columns that `columns` gave, as integers."""
-        self._reads_of(store).read_all()
-        return super().fixed_columns(store, *lists)
-
-    def items(self, store: StoredTable) -> Collection[tuple[Key, Row]]:
-        """All (key, row), in no particular order."""
-        self._reads_of(store).read_all()
-        return super().items(store)
-
-    def keys(self, store: StoredTable) -> list[Key]:
-        """All keys, in no particular order."""
-        self._reads_of(store).read_all()
-        return super().keys(store)
-
-    def count(self, store: StoredTable) -> int:
-        """How many rows there are."""
-        self._reads_of(store).read_all()
-        return super().count(store)
-
     def seek(self, index: Index, value: Any, columns: frozenset[int] | None = None) -> Iterable[Row]:
         """Rows whose key in `index` equals `value`."""
         items = self.seek_items(index, value, columns)
@@ -221,13 +185,6 @@ class SerializableTransaction(Transaction):
         reads.keys.update([key for key, _ in items])
         return items
 
-    def search(
-        self, store: StoredTable, branches: Sequence[Branch], most: int, with_keys: bool
-    ) -> Iterable[Any] | None:
-        """Like `Reads.search`. The whole table counts as read, because other nodes have other terms."""
-        self._reads_of(store).read_all()
-        return super().search(store, branches, most, with_keys)
-
     def range(
         self,
         index: Index | StoredTable,
@@ -243,23 +200,6 @@ class SerializableTransaction(Transaction):
         columns: frozenset[int] | None = None,
     ) -> Iterable[Any]:
         """Rows whose key in `index` lies between `low` and `high`; all of the range counts as read."""
-        items = islice(
-            self.range_items(index, low, high, low_inclusive, high_inclusive, reverse, nulls, columns), limit
-        )
-        return items if with_keys else (row for _, row in items)
-
-    def range_items(
-        self,
-        index: Index | StoredTable,
-        low: Any = None,
-        high: Any = None,
-        low_inclusive: bool = True,
-        high_inclusive: bool = True,
-        reverse: bool = False,
-        nulls: bool = True,
-        columns: frozenset[int] | None = None,
-    ) -> Iterable[tuple[Key, Row]]:
-        """As `range`, with the keys."""
         if not isinstance(index, Index):
             index = primary_of(index)
         reads = self._reads_of(index.store)
@@ -268,8 +208,11 @@ class SerializableTransaction(Transaction):
         elif not reads.whole:
             bounds: Range = (low, high, low_inclusive, high_inclusive)
             reads.ranges.setdefault(index, {})[bounds] = None
-        items = super().range_items(index, low, high, low_inclusive, high_inclusive, reverse, nulls, columns)
-        return self._noted(reads, items, index.store)
+        items = super().range(
+            index, low, high, low_inclusive, high_inclusive, reverse, nulls, with_keys=True, columns=columns
+        )
+        items = islice(self._noted(reads, items, index.store), limit)
+        return items if with_keys else (row for _, row in items)
 
     @staticmethod
     def _noted(reads: TableReads, items: Iterable[tuple[Key, Row]], store: StoredTable) -> Iterable[tuple[Key, Row]]:

@@ -324,7 +324,12 @@ def test_a_pending_commit_has_not_read_what_another_pending_one_changes(make_dat
     node.abort_prepared(first)
 
 
-def test_every_way_to_read_is_remembered() -> None:
+def test_every_way_to_read_is_remembered(db: Database) -> None:
     ways = {name for name, value in vars(Reads).items() if callable(value) and not name.startswith("_")}
-    indirect = {"get_many_items", "cached_lists", "scan_in_batches"}  # They call `get_each` or `record_scan`.
-    assert ways - vars(SerializableTransaction).keys() == indirect
+    arguments = {"get_many_items": ([1],), "search": ([], 1, False)}
+    ways.remove("fixed_columns")  # It only converts a result of `columns`.
+    for name in ways - vars(SerializableTransaction).keys():
+        txn, table = db.begin(isolation=SERIALIZABLE), db.tables["t"]
+        getattr(txn, name)(table, *arguments.get(name, ()))
+        assert txn.reads[table].keys == {1} if name == "get_many_items" else txn.reads[table].whole, name
+        txn.end()
