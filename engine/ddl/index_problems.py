@@ -10,8 +10,8 @@ from exdbsql.engine.builds.builder import Builds
 from exdbsql.engine.ddl.definitions import SchemaChange, SchemaOwner, install_schema_change
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.inverted_index import COMPANION
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.index_keys import Writes
 from exdbsql.engine.txn.rebuilds import verify_rows
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.decimal_context import in_own_context

@@ -4,7 +4,7 @@ from collections.abc import Container, Iterator
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.mvcc.base.batches import batches_of
-from exdbsql.engine.mvcc.base.derived_rows import row_batches, without_keys
+from exdbsql.engine.mvcc.base.derived_rows import without_keys
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
@@ -96,7 +96,7 @@ def has_client_writes(transaction: "Transaction", catalog: PrivateCatalog) -> bo
 
 
 def _seen_batches(table: AlteredTable, own: Writes) -> Iterator[Writes]:
-    committed = (rekeyed(table.origin, table.store, batch, None) for batch in row_batches(table.rows()))
+    committed = (rekeyed(table.origin, table.store, batch, None) for batch in batches_of(table.rows()))
     if isinstance(table.rows(), dict) and isinstance(own, dict):  # An updated row keeps its place in scans.
         yield {**next(committed), **own}
     else:

@@ -12,7 +12,7 @@ import heapq
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from itertools import chain, compress
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeGuard
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.rocks import BATCH_BYTES
@@ -71,9 +71,14 @@ def stage(targets: Sequence[Target], built: Mapping[Index, Build]) -> Steps[None
             batch.files = files, len(batches)
 
 
+def is_staged(writes: Writes, table: StoredTable) -> TypeGuard[SpilledWrites]:
+    """Whether `apply_spilled` applies these writes, instead of the table."""
+    return table.is_on_disk and type(writes) is SpilledWrites
+
+
 def apply_spilled(changes: Iterable[tuple[StoredTable, Writes]], version: int) -> None:
     """Apply those of a commit's writes that are spilled and for tables on disk. A repetition finishes an interrupted call."""
-    spilled = [(disk_store(one), writes) for one, writes in changes if one.is_on_disk and type(writes) is SpilledWrites]
+    spilled = [(disk_store(one), writes) for one, writes in changes if is_staged(writes, one)]
     batches: dict[StagedBatch, SpilledWrites] = {}
     for _, writes in spilled:
         writes.forget_proofs()  # Their journals need not record this commit.

@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_aliases import DotAliases
 from exdbsql.engine.mvcc.dots.version_vectors import KeyDots
-from exdbsql.engine.mvcc.staged_batch import Target, stage
+from exdbsql.engine.mvcc.staged_batch import Target, is_staged, stage
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import exceeds_one_step, piece_rows, pieces, slices
 from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
@@ -169,25 +169,12 @@ class Incoming:
 
     def to_wire(self, *, with_rows: bool = True) -> list[Any]:
         """Encode the pending changes for the write-ahead log."""
-        table_id = self.store.definition.id
+        changes = [change for piece in self.pieces() for change in zip(*piece, strict=True)] if with_rows else []
+        keys, rows = [key for key, _, _ in changes], [row for _, row, _ in changes]
+        dots = [(key, *dot) for key, _, dot in changes if dot is not None]
+        vanished = [key for key, _, dot in changes if dot is None]
         vectors = [self.gained.to_wire(), list(self.floor.items())]
-        if not with_rows:
-            return [table_id, [], [], [], *vectors, [], *self.conflicts.to_wire()]
-        if self.spilled is not None:
-            in_memory = Incoming(self.store, self.gained, self.floor, conflicts=self.conflicts)
-            for piece in self.pieces():
-                in_memory.add(piece)
-            return in_memory.to_wire()
-        dots = [(key, *dot) for key, dot in self.dots.items()]
-        return [
-            table_id,
-            list(self.rows),
-            list(self.rows.values()),
-            dots,
-            *vectors,
-            self.vanished(),
-            *self.conflicts.to_wire(),
-        ]
+        return [self.store.definition.id, keys, rows, dots, *vectors, vanished, *self.conflicts.to_wire()]
 
     def staged_pieces(self) -> Iterator[list[Any]]:
         """Encode the rows as pieces: table id, keys, rows, and dots, with None for a vanished key."""
@@ -258,9 +245,9 @@ class PreparedExchange:
     def stage(self) -> Steps[None]:
         """Prepare the spilled rows for their tables as they are now. There is no step if that has been done."""
         targets = [
-            Target(one.store, one.spilled.writes, one.store.secondary_indexes())
+            Target(one.store, writes, one.store.secondary_indexes())
             for one in self.live()
-            if one.spilled is not None and one.store.is_on_disk and one.writes
+            if (writes := one.writes) and is_staged(writes, one.store)
         ]
         before, count = self.progress, sum(len(one.writes) for one in targets)
         for done in itertools.accumulate(stage(targets, {})):

@@ -15,9 +15,10 @@ from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.index_keys import IndexKeys, Writes, value_from_wire
+from exdbsql.engine.txn.index_keys import IndexKeys, value_from_wire
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.values.spans import ConflictSet

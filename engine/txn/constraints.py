@@ -123,23 +123,19 @@ def partition_violation(table: str) -> NoReturn:
 
 def write_conflict(store: StoredTable, key: Key, winner: int | None) -> ConflictError:
     """Another transaction changed `key` first."""
-    named = key_text(store, key)
-    by = "" if winner is None else f" of node {winner}"
-    return ConflictError(
-        f"another transaction{by} changed {named} of table {store.name} first",
-        hint="Run the transaction again.",
-        table=store.name,
-        key=named,
-        winner=winner,
-    )
+    return _row_conflict(store, key, winner, " first")
 
 
 def read_conflict(store: StoredTable, key: Key, winner: int | None) -> ConflictError:
     """Another transaction changed what a SERIALIZABLE one has read."""
+    return _row_conflict(store, key, winner, ", which affects data that this transaction has read")
+
+
+def _row_conflict(store: StoredTable, key: Key, winner: int | None, ending: str) -> ConflictError:
     named = key_text(store, key)
     by = "" if winner is None else f" of node {winner}"
     return ConflictError(
-        f"another transaction{by} changed {named} of table {store.name}, which affects data that this transaction has read",
+        f"another transaction{by} changed {named} of table {store.name}{ending}",
         hint="Run the transaction again.",
         table=store.name,
         key=named,

@@ -46,7 +46,6 @@ def reference_violation(
     waivers: Waivers = NO_WAIVERS,
     *,
     runs_again: bool = True,
-    part: tuple[StoredTable, Writes] | None = None,
 ) -> IntegrityError | ConflictError | None:
     """The first foreign key that `changes` would break among the newest rows, or None.
 
@@ -58,7 +57,6 @@ def reference_violation(
         waivers: the values to ignore.
         runs_again: the changes are those of a transaction, whose actions would see more at another try. Rows that
             another node has shipped are what they are. See also `Transaction.defers_key_change`.
-        part: limits the check to one batch of the changes.
     """
     if not links:
         return None
@@ -70,7 +68,7 @@ def reference_violation(
         newest = max(reference.child.changed_at, reference.parent.changed_at)
         if snapshot is not None and newest <= snapshot and not reference.key.deferrable and reference.tree is None:
             continue
-        violation = violation_of(reference, written, waivers.get(reference.name, ()), part, runs_again=runs_again)
+        violation = violation_of(reference, written, waivers.get(reference.name, ()), None, runs_again=runs_again)
         if violation is not None:
             return violation
     return None
@@ -126,7 +124,7 @@ def violation_of(
     *,
     runs_again: bool = True,
 ) -> IntegrityError | ConflictError | None:
-    """Like `reference_violation`, for one reference."""
+    """Like `reference_violation`, for one reference. `part` limits the check to one batch of the changes."""
     children = written.get(reference.child, {})
     checked = written if part is None else dict([part])
     for store in reference.child, reference.parent:

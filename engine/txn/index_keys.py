@@ -10,10 +10,11 @@ from itertools import islice
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.keys import canonical
-from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.computed_index import ComputedIndex, Known
 from exdbsql.engine.mvcc.tables.index import OUTSIDE
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base import outside_data
 from exdbsql.schema.base.decimal_context import in_own_context
@@ -21,7 +22,6 @@ from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import Error
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
-Writes = Mapping[Key, Row | None]
 Values = dict[str, dict[Key, Any]]
 """Index values by index name and row key."""
 

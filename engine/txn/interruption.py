@@ -9,8 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.staged_batch import apply_spilled
+from exdbsql.engine.mvcc.staged_batch import apply_spilled, is_staged
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 
@@ -52,7 +51,7 @@ def _finish(
         store.changed_at = version
     for store, writes in changes:
         database.unpruned[store] = None
-        if type(writes) is not SpilledWrites or not store.is_on_disk:
+        if not is_staged(writes, store):
             store.storage.apply_again(version, dict(writes.items()))
     apply_spilled(changes, version)
     while dots and database.record_late_dots():  # A deletion gets a dot only if its row has one.

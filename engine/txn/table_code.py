@@ -8,16 +8,14 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
 from exdbsql.engine.mvcc.base.generated_code import define_cached, indented
-from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.exclusions import newest_clash
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
 from exdbsql.schema.errors import Error
-
-Writes = Mapping[Key, Row | None]
 
 Proof = Callable[[Writes, Mapping[StoredTable, Writes]], bool]
 """``holds(writes, written)`` checks the writes to one table against the newest rows. `written` has those to all tables.

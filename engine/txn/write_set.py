@@ -15,10 +15,11 @@ from exdbsql.engine.mvcc.base.empty_stack import with_room
 from exdbsql.engine.mvcc.base.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.base.sharing import BATCH_ROWS
 from exdbsql.engine.mvcc.base.versions import Key, Row
+from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.foreign_keys import NO_WAIVERS, Waivers
 from exdbsql.engine.txn.history_summary import KeyRange
-from exdbsql.engine.txn.index_keys import IndexKeys, Writes, value_from_wire
+from exdbsql.engine.txn.index_keys import IndexKeys, value_from_wire
 from exdbsql.engine.txn.moved_rows import MovingWrites
 from exdbsql.engine.txn.serialized_read_set import SerializedReads, reads_from_wire
 from exdbsql.schema.errors import ProtocolError

@@ -53,7 +53,7 @@ class AccessRules:
         if not is_encrypted and not peer.is_local:
             self._check_cleartext(peer)
         user, password = (None, "") if authorization is None else _credentials(authorization)
-        self._check_roles(peer, user)
+        self._check_roles(user)
         try:
             role = authenticator.trusted_role(peer, user, has_password=bool(password))
         except Error as error:
@@ -69,7 +69,7 @@ class AccessRules:
                 raise web.HTTPTooManyRequests(text=f"{error.message}\n{error.hint}\n") from None
             raise _unauthorized(error.message) from None
 
-    def _check_roles(self, peer: Peer, user: str | None) -> None:
+    def _check_roles(self, user: str | None) -> None:
         """Refuse a login that the node cannot check. A request does not wait for a node to join: workers are few."""
         database = self._database
         if not login_roles.has_roles(database, user, allows_stored=self._authenticator.policy.use_stored_roles):

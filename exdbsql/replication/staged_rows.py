@@ -19,12 +19,12 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.places import new_table
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS
+from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.commits import changes_of
 from exdbsql.engine.txn.history_summary import KeyRange
-from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys, Writes
+from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
 from exdbsql.engine.txn.moved_rows import MovingWrites
 from exdbsql.engine.txn.rebuilds import rebuilt
 from exdbsql.engine.txn.transaction import Transaction

@@ -24,11 +24,6 @@ def field(value: object) -> str:
     return str(value) if isinstance(value, int | float) else escape(str(value))
 
 
-def encode_rows(rows: Iterable[Sequence[object]]) -> Iterator[Chunk]:
-    """Streams rows of values as chunks."""
-    return encode_lines("\t".join(map(field, row)) for row in rows)
-
-
 def encode_lines(lines: Iterable[str]) -> Iterator[Chunk]:
     """Streams rows as chunks. Each line has a row's escaped fields, joined by tabs, and no line ending."""
     batch, size = [], 0

@@ -29,9 +29,9 @@ def rows_of_keys(store: _Readable, keys: list[Key], snapshot: int) -> Iterable[R
     return chain.from_iterable(store.get_many(keys[at : at + CACHED_ROWS], snapshot) for at in starts)
 
 
-def batches_of(writes: Mapping[Key, Row | None]) -> Iterable[Mapping[Key, Row | None]]:
-    """Return spilled writes in bounded batches, and others as one."""
-    return writes.batches() if hasattr(writes, "batches") else (writes,)
+def batches_of(rows: Mapping[Key, V]) -> Iterable[Mapping[Key, V]]:
+    """Return rows or writes on disk in bounded batches, and others as one."""
+    return rows.batches() if hasattr(rows, "batches") else (rows,)
 
 
 class BatchedMapping(Mapping[Key, V]):

@@ -2,10 +2,10 @@
 
 from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import islice
-from typing import Any
+from typing import Any, cast
 
 from exdbsql.engine.disk.disk import Disk
-from exdbsql.engine.mvcc.base.batches import BatchedMapping
+from exdbsql.engine.mvcc.base.batches import BatchedMapping, batches_of
 from exdbsql.engine.mvcc.base.versions import Key, Row
 
 Rows = Mapping[Key, Row]
@@ -16,7 +16,7 @@ Convert = Callable[[dict[Key, Row]], dict[Key, Row]]
 
 def derived(rows: Rows, convert: Convert) -> Rows:
     """Apply a function that takes any part of the rows, and keeps or omits each key."""
-    return convert(rows) if isinstance(rows, dict) else _DerivedRows(rows, convert)
+    return convert(rows) if isinstance(rows, dict) else _DerivedRows(cast(BatchedMapping[Row], rows), convert)
 
 
 def omitting(rows: Rows, keys: Collection[Key]) -> Rows:
@@ -29,14 +29,9 @@ def without_keys(rows: dict[Key, Row], keys: Collection[Key]) -> dict[Key, Row]:
     return {key: row for key, row in rows.items() if key not in keys} if keys else rows
 
 
-def row_batches(rows: Any) -> Iterator[dict[Key, Row]]:
-    """Divide `Rows` into batches that fit in memory. A dict is its only batch."""
-    return iter(rows.batches() if hasattr(rows, "batches") else (rows,))
-
-
 def sized_batches(rows: Mapping[Key, Row], size: int) -> Iterator[tuple[list[Key], list[Row]]]:
     """Yield a result of `Storage.rows_at` in batches of at most `size`. Those from disk are also bounded in bytes."""
-    for some in row_batches(rows):
+    for some in batches_of(rows):
         keys, values = iter(some), iter(some.values())
         while batch := list(islice(values, size)):
             yield list(islice(keys, size)), batch
@@ -50,7 +45,7 @@ def disk_of(rows: Any) -> Disk | None:
 class _DerivedRows(BatchedMapping[Row]):
     """The length includes the omitted rows."""
 
-    def __init__(self, rows: Rows, convert: Convert) -> None:
+    def __init__(self, rows: BatchedMapping[Row], convert: Convert) -> None:
         self.rows, self.convert, self.disk = rows, convert, disk_of(rows)
 
     def __getitem__(self, key: Key) -> Row:
@@ -60,4 +55,4 @@ class _DerivedRows(BatchedMapping[Row]):
         return len(self.rows)
 
     def batches(self) -> Iterator[dict[Key, Row]]:
-        return map(self.convert, row_batches(self.rows))
+        return map(self.convert, self.rows.batches())

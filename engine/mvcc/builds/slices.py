@@ -11,7 +11,8 @@ from sys import maxsize
 from time import thread_time
 from typing import Any, Final, TypeVar
 
-from exdbsql.engine.mvcc.base.derived_rows import Rows, row_batches
+from exdbsql.engine.mvcc.base.batches import batches_of
+from exdbsql.engine.mvcc.base.derived_rows import Rows
 from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.schema.base.preemption import give_way
@@ -53,7 +54,7 @@ def time_slices(count: int) -> Iterator[slice]:
 def row_slices(rows: Rows) -> Iterator[tuple[list[Key], list[Row]]]:
     """Like `time_slices`, for rows that may stream. No slice is larger than their batches."""
     sizes = (part.stop - part.start for part in time_slices(maxsize))
-    for batch in row_batches(rows):
+    for batch in batches_of(rows):
         keys, values, left = iter(batch), iter(batch.values()), len(batch)
         while left > 0:
             left -= (size := next(sizes))

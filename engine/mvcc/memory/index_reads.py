@@ -199,7 +199,7 @@ def read_range(
             own = overlay.batch(index, own_near, far, reverse, size)
         if not own and origin is None and store.table.changed_at <= snapshot and _has_small_buckets(store, index):
             keys, rest = index._key_batch(near, far, reverse, size, len(rows))
-            fetched = _fetch(store, index, keys, writes, snapshot, with_keys)
+            fetched = _fetch(store, keys, writes, snapshot, with_keys)
             if fetched is not None:
                 found += fetched
                 if rest is None or len(found) >= wanted:
@@ -266,9 +266,7 @@ def _has_small_buckets(store: MemoryRows, index: Index) -> bool:
     return index.is_primary or len(store._rows) <= len(index._buckets) * _BULK_BATCH
 
 
-def _fetch(
-    store: MemoryRows, index: Index, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool
-) -> list[Any] | None:
+def _fetch(store: MemoryRows, keys: list[Key], writes: Writes, snapshot: int, with_keys: bool) -> list[Any] | None:
     """Fetch the committed rows of keys that were just read from the index, or None if the table has changed."""
     if store.table.changed_at > snapshot:
         return None

@@ -105,15 +105,13 @@ class ComputedIndex(Index):
         functional = is_functional(table, definition)
         costly = functional and function.is_costly
         value_of = _remembering(function.value_of, self.known) if costly else function.value_of
-        self._fill(
+        super().__init__(
             store,
             definition.name,
             definition.columns,
             definition.unique,
-            definition.nulls_not_distinct,
-            (),
-            function.parts,
-            _without_errors(value_of),
+            nulls_equal=definition.nulls_not_distinct,
+            computed=(function.parts, _without_errors(value_of)),
         )
         subject = f"the expression of index {definition.name}"
         self.verify = with_known_errors(subject, value_of)

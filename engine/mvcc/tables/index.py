@@ -139,33 +139,22 @@ class Index:
         unique: bool,
         *,
         nulls_equal: bool = False,
+        computed: tuple[Sequence[KeyPart], Callable[[Row], Any]] | None = None,
     ) -> None:
-        table = store.definition
-        names = tuple(column.name for column in columns)
-        positions = table.column_positions(names)
-        parts = [column_part(table, column) for column in columns]
-        value_of = value_reader(positions, any(part.may_be_nan for part in parts))
-        self._fill(store, name, columns, unique, nulls_equal, positions, parts, value_of)
-
-    def _fill(
-        self,
-        store: "StoredTable",
-        name: str,
-        columns: Sequence[IndexColumn],
-        unique: bool,
-        nulls_equal: bool,
-        positions: tuple[int, ...],
-        parts: Sequence[KeyPart],
-        value_of: Callable[[Row], Any],
-    ) -> None:
+        """`computed` has the parts of the values and their function, unless they are those of the columns."""
         self.store = store
         self.name = name
         self.definition = tuple(columns)
         self.unique = unique
         self.nulls_equal = nulls_equal
         self.columns = tuple(column.name for column in columns)
-        self.positions = positions
+        self.positions = () if computed else store.definition.column_positions(self.columns)
         self.width = len(columns)
+        if computed:
+            parts, value_of = computed
+        else:
+            parts = [column_part(store.definition, column) for column in columns]
+            value_of = value_reader(self.positions, any(part.may_be_nan for part in parts))
         self.order = KeyOrder(parts)
         self.value_of = value_of
         self.verify = self.stored_value_of = value_of

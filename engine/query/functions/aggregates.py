@@ -136,7 +136,6 @@ class GeneralAggregate:
     template: str
     nulls: str = "skip"
     names: tuple[tuple[str, Any], ...] = ()
-    is_nullable: bool = True
 
 
 def find_general_aggregate(name: str, types: Sequence[SqlType]) -> GeneralAggregate | None:
@@ -171,7 +170,7 @@ def _regression(name: str, types: Sequence[SqlType]) -> GeneralAggregate | None:
     if len(types) != 2 or not all(t.is_numeric for t in types):
         return None
     if name == "regr_count":
-        return GeneralAggregate((DOUBLE, DOUBLE), BIGINT, "len({0})", "skip_any", is_nullable=False)
+        return GeneralAggregate((DOUBLE, DOUBLE), BIGINT, "len({0})", "skip_any")
     names = (("regression", numbers.regression),)
     return GeneralAggregate((DOUBLE, DOUBLE), DOUBLE, f"regression({name!r}, {{0}})", "skip_any", names)
 

@@ -24,7 +24,7 @@ def spill_for_commit(transaction: "Transaction") -> None:
     """Spill the writes to tables on disk that fit in memory, but would keep the commit lock for long."""
     total = 0
     for store, overlay in transaction.by_table.items():
-        if store.is_on_disk and type(overlay.writes) is not SpilledWrites:
+        if store.is_on_disk and not overlay.is_spilled:
             total += (cost := len(overlay.writes) * (1 + len(store.indexes)))
             if total > MOST_UNSTAGED and _may_stage(transaction._database, store, len(overlay.writes)):
                 spill_table(transaction, store)

@@ -89,7 +89,7 @@ def options_of(given: dict[str, Any], *, is_from: bool) -> CopyOptions:
     for name in ("delimiter", "null", "header", "skip_blank_lines") if options.is_binary else ():
         if given.get(name, False) not in (False, None):
             raise ProgrammingError(f"cannot specify {name.upper()} in BINARY mode", sqlstate=states.SYNTAX_ERROR)
-    _check_characters(options, given)
+    _check_characters(options)
     _check_csv_only(given, csv=csv, is_from=is_from)
     _check_null(options)
     if options.header == "match" and not is_from:
@@ -112,7 +112,7 @@ def _wrong(message: str) -> ProgrammingError:
     return ProgrammingError(message, sqlstate=states.INVALID_PARAMETER_VALUE)
 
 
-def _check_characters(options: CopyOptions, given: dict[str, Any]) -> None:
+def _check_characters(options: CopyOptions) -> None:
     if len(options.delimiter) != 1 or not options.delimiter.isascii():
         hint = "Write a tab as E'\\t'." if options.delimiter == "\\t" else None
         raise NotSupportedError("COPY delimiter must be a single one-byte character", hint=hint)

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 
 import exdbsql
 from exdbsql.shell.cli import main
-from exdbsql.shell.importing.copy_text import encode_rows
+from exdbsql.shell.importing.copy_text import encode_lines, field
 from exdbsql.shell.importing.loading.loader import load
 from exdbsql.shell.importing.loading.target import Target
 from exdbsql.shell.importing.postgresql.source import split_password
@@ -171,7 +171,8 @@ def test_an_option_of_another_format_is_refused():
 
 def test_text_is_unchanged_and_the_count_is_compared():
     rows = [("\ufeffa",), ("\\.",), ("\\N",), ("",), (None,), ("\t\r\né",)]
-    table = Table(Name(None, "t"), "CREATE TABLE t (a text)", ["a"], lambda _: encode_rows(rows), str, row_count=7)
+    lines = [field(value) for (value,) in rows]
+    table = Table(Name(None, "t"), "CREATE TABLE t (a text)", ["a"], lambda _: encode_lines(lines), str, row_count=7)
     with closing(exdbsql.connect()) as connection:
         with pytest.raises(exdbsql.DataError, match="7 rows for t, but the table gained 6"):
             load(connection, Plan(tables=[table]))
@@ -230,7 +231,7 @@ def test_through_a_server_and_pg_dump(exdbsql_url):
 @pytest.mark.parametrize("error", [None, exdbsql.DataError("damaged"), OSError("unreadable"), KeyboardInterrupt()])
 def test_a_source_is_read_while_the_server_works(exdbsql_url, error):
     def read(_types):
-        yield from encode_rows((n, "x" * 50_000 * n) for n in range(5))
+        yield from encode_lines(f"{n}\t" + "x" * 50_000 * n for n in range(5))
         if error:
             raise error
 
