@@ -5,6 +5,7 @@ from typing import Any
 
 import pytest
 
+import exdbsql.engine.query.prepare  # noqa: F401  # registers the compiler of definitions
 from exdbsql.engine.database import Database
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
