@@ -37,6 +37,7 @@ from exdbsql.database.exchange_schedule import ExchangeSchedule
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.engine.disk.ticker import Ticker
 from exdbsql.engine.log.unapplied import describe
+from exdbsql.schema.base.allocator import use_one_arena
 from exdbsql.schema.base.collector import short_collections
 from exdbsql.schema.errors import Error
 from exdbsql.server.service import SqlService
@@ -80,6 +81,7 @@ def serve(
         Error: the node cannot start or go on: a schema with a mistake, a port in use, an id that is taken, another
             dictionary than the cluster's. The message says which.
     """
+    use_one_arena()
     with short_collections():
         if say is not None:
             NodeProcess(config, say, greeting).run(until_eof)

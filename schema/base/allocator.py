@@ -10,6 +10,7 @@ from typing import Final
 
 from exdbsql.schema.base.supervisor import PROCESS
 
+_M_ARENA_MAX: Final = -8
 _QUIET_S: Final = 0.5
 
 _waiting: Final = _thread.allocate_lock()
@@ -17,13 +18,22 @@ _due_at: Final = [0.0]
 
 
 @cache
-def _malloc_trim() -> Callable[[ctypes.c_size_t], int] | None:
-    return getattr(ctypes.CDLL(None), "malloc_trim", None) if sys.platform == "linux" else None
+def _function(name: str) -> Callable[..., int] | None:
+    return getattr(ctypes.CDLL(None), name, None) if sys.platform == "linux" else None
+
+
+def use_one_arena() -> None:
+    """Let all threads that start later allocate from the main arena.
+
+    Each further arena keeps up to 64 MB of free memory at its end, which no other thread uses and no trim returns.
+    """
+    if (set_option := _function("mallopt")) is not None:
+        set_option(_M_ARENA_MAX, 1)
 
 
 def release_free_memory() -> None:
     """Return the free memory now."""
-    if (trim := _malloc_trim()) is not None:
+    if (trim := _function("malloc_trim")) is not None:
         trim(ctypes.c_size_t(0))
 
 

@@ -291,7 +291,7 @@ class SpilledWrites(LargeWrites):
         discarded: Sequence[Key] = (),
     ) -> None:
         """Compute all effects, and then write them. After a failure in between, the next change writes them again."""
-        self.changes, self.staged, self.proofs = self.changes + 1, None, {}
+        self.changes, self.staged, self.proofs, self.rejected = self.changes + 1, None, {}, {}
         self.thaw()
         self._finish()
         marks = {self._encode(key): pack(key) for key in deleted}
@@ -333,7 +333,7 @@ class SpilledWrites(LargeWrites):
             spaces = self.rows, self.deleted, *(one.space for one in self._entries)
             self._unchanged.update({space.number: space for space in spaces})
         other = copy(self)
-        other.staged, other.proofs, other.skips = None, {}, {}
+        other.staged, other.proofs, other.rejected, other.skips = None, {}, {}, {}
         other.sample = KeySample(self.sample.threshold, self.sample.keys)
         other._replace_spaces(KeySpace.pinned)
         return other

@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.monitoring.query_text import HIDDEN
 from exdbsql.monitoring.status import database_status, may_read_statements
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.base.stored_names import split_name, without_prefixes
 from exdbsql.schema.errors import DataError
 from exdbsql.session.session import Session, SessionRegistry
 from exdbsql.session.system.conflict_view import conflict_rows
@@ -63,7 +63,8 @@ class StatisticsViews:
             transaction = other.coordination.defining
             progress = transaction and transaction.builds and transaction.builds.progress
             if progress and access.is_member(self._user, other.login_name, inherited=True):
-                yield dict(zip(("pid", "phase", "rows_done", "rows_total"), (other.pid, *progress), strict=True))
+                phase, done, total = progress
+                yield {"pid": other.pid, "phase": without_prefixes(phase), "rows_done": done, "rows_total": total}
 
     def start_time(self) -> datetime:
         """When the database was opened."""
