@@ -20,6 +20,7 @@ from exdbsql.engine.partitions.tree import Leaf
 from exdbsql.engine.query.ir.plan import RowLock
 from exdbsql.engine.txn.constraints import write_conflict
 from exdbsql.engine.txn.large.backlog import room_for
+from exdbsql.engine.txn.large.pending_rows import batch_rows
 from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.row_locker import RowLocker
 from exdbsql.engine.txn.row_locks import changed_rows, follow_moves, lock_rows
@@ -34,7 +35,7 @@ Run = Callable[[Any, tuple[Any, ...]], Any]
 
 _SPARE_ROWS: Final = 16
 _GROWTH: Final = 8
-_MOST_ROWS: Final = 512
+_FIRST_ROWS: Final = 64
 
 
 class LockedTable(NamedTuple):
@@ -116,9 +117,12 @@ class QueryLocks:
 
         `wanted` takes the number of rows so far, and returns how many more are certain to be read, or None for all.
         """
-        rest, count = iter(source), 0
-        while batch := list(islice(rest, _MOST_ROWS if (more := wanted(count)) is None or more > _MOST_ROWS else more)):
-            if count >= _MOST_ROWS and self._txn.takes_locks and not self._is_large:
+        rest, count, most = iter(source), 0, _FIRST_ROWS
+        while batch := list(islice(rest, most if (more := wanted(count)) is None or more > most else more)):
+            if len(batch) == most:
+                stores = [store for one in self._tables for store in (one.store, *(leaf.store for leaf in one.leaves))]
+                most = min(map(batch_rows, stores), default=most)
+            if count >= most and self._txn.takes_locks and not self._is_large:
                 self._is_large = count > room_for(self._txn, batch) and self._txn._database.has_level_4()
             if self._txn.given_values.locker is not None:
                 batch = self._locked(batch)

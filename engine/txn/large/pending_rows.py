@@ -8,7 +8,15 @@ from exdbsql.engine.disk.record_file import RecordFile
 from exdbsql.engine.mvcc.base.gc_tuning import untrack
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.txn.large.spilling import Measure, measure_of, must_spill, sampled_size, spill_table
+from exdbsql.engine.txn.large.spilling import (
+    Measure,
+    measure_of,
+    must_spill,
+    replaced_bytes,
+    review_early,
+    sampled_size,
+    spill_table,
+)
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.model.table import Table
@@ -90,6 +98,11 @@ def may_spill(txn: Transaction, store: StoredTable | None) -> bool:
     return (disk.is_open or placement.budget is not None) if store is None else placement.allows_disk(store.definition)
 
 
+def batch_rows(store: StoredTable | None) -> int:
+    """How many stored rows of a table may be in one batch."""
+    return min(_MOST_ROWS, 1 + BATCH_BYTES // ((store and replaced_bytes(store, 1)) or 1))
+
+
 def target_batches(txn: Transaction, store: StoredTable | None, items: Iterable[Any]) -> Iterator[Iterable[Any]]:
     """Divide the items of a change into batches that write about `BATCH_BYTES`. No item is read before its turn."""
     if not may_spill(txn, store):
@@ -101,7 +114,9 @@ def target_batches(txn: Transaction, store: StoredTable | None, items: Iterable[
         before = sum(overlay.size for overlay in txn.by_table.values())
         yield chain((first,), islice(rest, count - 1))
         size = sum(overlay.size for overlay in txn.by_table.values()) - before
-        count = min(_MOST_ROWS, 1 + BATCH_BYTES * count // size if size > 0 else ONE_BATCH)
+        if not txn.has_spilled:  # The events of the statement stay in memory until its writes spill.
+            review_early(txn)
+        count = min(batch_rows(store), 1 + BATCH_BYTES * count // size if size > 0 else ONE_BATCH)
 
 
 def source_batches(txn: Transaction, store: StoredTable, rows: Iterable[Row], reads: bool) -> Iterator[list[Row]]:

@@ -102,6 +102,12 @@ def _schedule_review(txn: "Transaction") -> None:
     txn.review_offset = txn.bytes_bound - earlier
 
 
+def review_early(txn: "Transaction") -> None:
+    """Call `review` if the rows for tables on disk can spill already."""
+    if sum(one.size for one in txn.by_table.values() if one.store.is_on_disk) > _EARLY_BYTES:
+        review(txn)
+
+
 def review(txn: "Transaction") -> None:
     """Spill the largest buffers if all together are too large, and then the journal."""
     database, overlays = txn._database, txn.by_table.values()
