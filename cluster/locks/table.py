@@ -393,9 +393,17 @@ class LockTable:
                 continue
             if ALL not in keys and (hold[0] in request.passed or request.passes_all):
                 continue
+            if ALL in keys and keys.isdisjoint(wanted) and self._was_passed(request, hold[1]):
+                continue
             if request.conflicts(hold[1], keys) and (request.writers is None or hold[0] in request.writers):
                 found.append(hold)
         return found
+
+    def _was_passed(self, request: LockRequest, mode: int) -> bool:
+        """Whether the owner's locks on all requested keys keep a holder of `ALL` in this mode from using them."""
+        holds = self._held[request.space].items()
+        own = [keys for hold, keys in holds if hold[0] == request.owner and CONFLICTS[mode] & hold[1] & ROW_LOCKS]
+        return bool(own) and all(any(key in keys for keys in own) for key in request.keys)
 
     def _ahead(self, request: LockRequest) -> list[LockRequest]:
         """The earlier requests that must be granted first."""

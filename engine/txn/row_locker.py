@@ -39,6 +39,10 @@ class RowLocker(Protocol):
     def is_idle(self) -> bool:
         """Whether the session is between statements, and has no queued lock. Any thread may ask."""
 
+    @property
+    def has_lost_locks(self) -> bool:
+        """Whether this node knows that the transaction's lock epoch has ended."""
+
     def lock(self, needs: Sequence[Need], waits: bool = True) -> bool:
         """Take locks in one request. Without `waits`, return False if one is busy; earlier ones may stay."""
 

@@ -496,7 +496,8 @@ class Replication:
             if transaction.is_open and locks is not None:
                 locks.releases = False
             outcome = self._submit(command, token, locks)
-            repeats = transaction.is_open and isinstance(outcome, ConflictError) and attempt < _ATTEMPTS
+            if transaction.is_open and isinstance(outcome, ConflictError):
+                repeats = attempt < _ATTEMPTS and not transaction.locker.has_lost_locks
         finally:
             if transaction.is_open and not repeats:
                 transaction.end()

@@ -126,15 +126,17 @@ class StatementLocks(LockOwner):
         if mode == modes.PROBE or not self._engine.placement.allows_disk(store.definition):
             return False
         needs: list[Need] = [(("unique", space[1]), [_LARGE_WRITER], modes.EXCLUSIVE)] if mode & _WRITING else []
-        if space[0] != modes.EXCLUSION or self._engine.has_level_4():  # An older leader would take ALL for a value.
-            needs.append((space, [ALL], KEY_SHARE if are_new else mode))
+        needs.append((space, [ALL], KEY_SHARE if are_new else mode))
         count, most = len(self._held_keys(space, mode)) + len(keys), self._most_keys
+        if space[0] == modes.EXCLUSION and not self._engine.has_level_4():
+            # An older leader would take ALL for a value. Further values stay unlocked, and the commit checks them.
+            return count > most
         if is_expected or sum([len(one) for held in self._held.values() for one in held.values()]) > _SPACES * most:
             count *= _SMALL_SHARE
-        if count <= most and (not needs or any(self._missing(store, *need) for need in needs)):
+        if count <= most and any(self._missing(store, *need) for need in needs):
             return False
-        has_passed = any(ALL in self._held_keys(space, one) for one in (modes.FOR_UPDATE, modes.NO_KEY_UPDATE))
-        if has_passed and self.lock(needs, waits=False, escalates=False):  # It must not wait for rows that it skipped.
+        may_have_skipped = any(ALL in self._held_keys(space, one) for one in (modes.FOR_UPDATE, modes.NO_KEY_UPDATE))
+        if may_have_skipped and self.lock(needs, waits=False, escalates=False):  # It must not wait for those rows.
             return True
         return self.lock(needs, waits=not is_claim, escalates=False)
 
