@@ -9,7 +9,8 @@ PostgreSQL, which takes them one by one: a waiting request delays later ones onl
 An AWAIT_WRITERS request is outside the queue, and waits only for the holders that it has found at first.
 
 A request for `ALL` delays every later one. It *passes* a holder of single keys with which it would deadlock, so its owner
-must still request each key that it uses. If it is for rows and must not wait, it passes all such holders.
+must still request each key that it uses. If it is for rows and must not wait, it passes all such holders. A passed
+holder can strengthen its locks.
 
 An owner waits for one request at a time. A cycle is detected when a wait begins. The few cycles that form later, when
 a waiting request advances or a node reports its weak locks, are detected by `expire`.
@@ -400,7 +401,7 @@ class LockTable:
         return found
 
     def _was_passed(self, request: LockRequest, mode: int) -> bool:
-        """Whether the owner's locks on all requested keys keep a holder of `ALL` in this mode from using them."""
+        """Whether the owner holds every requested key in a mode that conflicts with `mode`."""
         holds = self._held[request.space].items()
         own = [keys for hold, keys in holds if hold[0] == request.owner and CONFLICTS[mode] & hold[1] & ROW_LOCKS]
         return bool(own) and all(any(key in keys for keys in own) for key in request.keys)

@@ -20,7 +20,7 @@ from exdbsql.engine.partitions.tree import Leaf
 from exdbsql.engine.query.ir.plan import RowLock
 from exdbsql.engine.txn.constraints import write_conflict
 from exdbsql.engine.txn.large.backlog import room_for
-from exdbsql.engine.txn.large.pending_rows import batch_rows
+from exdbsql.engine.txn.large.pending_rows import BATCH_BYTES
 from exdbsql.engine.txn.moved_rows import moved_keys
 from exdbsql.engine.txn.row_locker import RowLocker
 from exdbsql.engine.txn.row_locks import changed_rows, follow_moves, lock_rows
@@ -30,12 +30,15 @@ from exdbsql.schema.base.lock_modes import KEY_SHARE, ROW_STRENGTHS, SHARED
 from exdbsql.schema.base.preemption import give_way
 from exdbsql.schema.errors import ConflictError, OperationalError
 from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.types.value_size import memory_size
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
 
 _SPARE_ROWS: Final = 16
 _GROWTH: Final = 8
 _FIRST_ROWS: Final = 64
+_MOST_ROWS: Final = 512
+_SAMPLE_STEP: Final = 31
 
 
 class LockedTable(NamedTuple):
@@ -120,8 +123,8 @@ class QueryLocks:
         rest, count, most = iter(source), 0, _FIRST_ROWS
         while batch := list(islice(rest, most if (more := wanted(count)) is None or more > most else more)):
             if len(batch) == most:
-                stores = [store for one in self._tables for store in (one.store, *(leaf.store for leaf in one.leaves))]
-                most = min(map(batch_rows, stores), default=most)
+                sample = batch[::_SAMPLE_STEP]
+                most = min(_MOST_ROWS, 1 + BATCH_BYTES * len(sample) // memory_size(sample))
             if count >= most and self._txn.takes_locks and not self._is_large:
                 self._is_large = count > room_for(self._txn, batch) and self._txn._database.has_level_4()
             if self._txn.given_values.locker is not None:

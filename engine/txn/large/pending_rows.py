@@ -98,7 +98,7 @@ def may_spill(txn: Transaction, store: StoredTable | None) -> bool:
     return (disk.is_open or placement.budget is not None) if store is None else placement.allows_disk(store.definition)
 
 
-def batch_rows(store: StoredTable | None) -> int:
+def _batch_rows(store: StoredTable | None) -> int:
     """How many stored rows of a table may be in one batch."""
     return min(_MOST_ROWS, 1 + BATCH_BYTES // ((store and replaced_bytes(store, 1)) or 1))
 
@@ -116,7 +116,7 @@ def target_batches(txn: Transaction, store: StoredTable | None, items: Iterable[
         size = sum(overlay.size for overlay in txn.by_table.values()) - before
         if not txn.has_spilled:  # The events of the statement stay in memory until its writes spill.
             review_early(txn)
-        count = min(batch_rows(store), 1 + BATCH_BYTES * count // size if size > 0 else ONE_BATCH)
+        count = min(_batch_rows(store), 1 + BATCH_BYTES * count // size if size > 0 else ONE_BATCH)
 
 
 def source_batches(txn: Transaction, store: StoredTable, rows: Iterable[Row], reads: bool) -> Iterator[list[Row]]:

@@ -103,7 +103,7 @@ class MemoryBudget:
         return resident
 
     def tick(self) -> bool:
-        """`enforce` runs only while there are sessions, but a node that catches up frees much memory without any."""
+        """Return the free memory of a full node. `enforce` needs a session, which a node that catches up lacks."""
         if IS_MEASURABLE and resident_bytes() > self._full_bytes and (now := monotonic()) >= self._trim_at:
             self._trim(now)
         return False

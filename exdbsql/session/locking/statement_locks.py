@@ -121,7 +121,7 @@ class StatementLocks(LockOwner):
             self._key_count, self._expects_many = self._key_count + count, True
 
     def _escalate(self, store: StoredTable, single: Need, are_new: bool, is_claim: bool) -> bool:
-        """Lock all keys of a space in the place of `single` ones, or return False. A claim does not wait for that."""
+        """Lock all keys of a space if it is time, and return whether `single` may be released. A claim does not wait."""
         (space, keys, mode), is_expected, self._expects_many = single, self._expects_many, False
         if mode == modes.PROBE or not self._engine.placement.allows_disk(store.definition):
             return False
@@ -141,12 +141,14 @@ class StatementLocks(LockOwner):
         return self.lock(needs, waits=not is_claim, escalates=False)
 
     def _missing(self, store: StoredTable, space: Space, keys: Collection[Any], mode: int) -> tuple[Any, ...]:
-        """The keys that no lock of the transaction covers."""
+        """The keys that no lock of the transaction covers. A stronger lock on ALL may have passed more holders."""
         held, missing = self._held, tuple(keys)
         if modes.RELATIONS in held and space[1] in self._held_keys(modes.RELATIONS, modes.ACCESS_EXCLUSIVE_LOCK):
             return ()
         for other, locked in held[space].items() if space in held else ():
-            if not locked.isdisjoint(missing) and (other == mode or self._covers(store, other, mode)):
+            if locked.isdisjoint(missing):
+                continue
+            if other == mode or (missing != (ALL,) and self._covers(store, other, mode)):
                 missing = tuple(filterfalse(locked.__contains__, missing))
         return missing
 

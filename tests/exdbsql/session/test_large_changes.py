@@ -258,6 +258,13 @@ def test_skip_locked_escalates_without_a_wait(connect):
     assert outcome(con, "COMMIT;\nSELECT id FROM t") == [(3,), (90,)]
 
 
+def test_a_skipped_row_keeps_a_weaker_lock(connect):
+    con, other = connect(), connect()
+    run(other, f"{TABLES};\nBEGIN;\nSELECT FROM t WHERE id = 3 FOR SHARE")
+    run(con, "BEGIN;\nSELECT FROM t FOR UPDATE SKIP LOCKED;\nSELECT FROM t WHERE id = 3 FOR KEY SHARE")
+    assert outcome(other, "SET lock_timeout = 10;\nDELETE FROM t WHERE id = 3") == "55P03"
+
+
 def test_a_waiting_writer_does_not_deadlock_with_a_change_of_selected_rows(connect):
     con, other = connect(), connect()
     run(con, f"{TABLES};\nBEGIN;\nSELECT FROM t FOR UPDATE")
