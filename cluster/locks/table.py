@@ -10,7 +10,7 @@ An AWAIT_WRITERS request is outside the queue, and waits only for the holders th
 
 A request for `ALL` delays every later one. It *passes* a holder of single keys with which it would deadlock, so its owner
 must still request each key that it uses. If it is for rows and must not wait, it passes all such holders. A passed
-holder can strengthen its locks.
+holder does not wait for that lock when it strengthens its own.
 
 An owner waits for one request at a time. A cycle is detected when a wait begins. The few cycles that form later, when
 a waiting request advances or a node reports its weak locks, are detected by `expire`.

@@ -135,13 +135,15 @@ class StatementLocks(LockOwner):
             count *= _SMALL_SHARE
         if count <= most and any(self._missing(store, *need) for need in needs):
             return False
-        may_have_skipped = any(ALL in self._held_keys(space, one) for one in (modes.FOR_UPDATE, modes.NO_KEY_UPDATE))
+        may_have_skipped = any(
+            ALL in self._held_keys(space, one) for one in (modes.FOR_UPDATE, modes.NO_KEY_UPDATE, SHARED)
+        )
         if may_have_skipped and self.lock(needs, waits=False, escalates=False):  # It must not wait for those rows.
             return True
         return self.lock(needs, waits=not is_claim, escalates=False)
 
     def _missing(self, store: StoredTable, space: Space, keys: Collection[Any], mode: int) -> tuple[Any, ...]:
-        """The keys that no lock of the transaction covers. A stronger lock on ALL may have passed more holders."""
+        """The keys that no own lock covers. Only the same mode covers ALL, because a stronger one passes more holders."""
         held, missing = self._held, tuple(keys)
         if modes.RELATIONS in held and space[1] in self._held_keys(modes.RELATIONS, modes.ACCESS_EXCLUSIVE_LOCK):
             return ()

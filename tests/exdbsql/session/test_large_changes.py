@@ -258,6 +258,14 @@ def test_skip_locked_escalates_without_a_wait(connect):
     assert outcome(con, "COMMIT;\nSELECT id FROM t") == [(3,), (90,)]
 
 
+@pytest.mark.parametrize("strength", ["SHARE", "UPDATE"])
+def test_a_load_does_not_wait_for_a_skipped_row(connect, strength):
+    con, other = connect(), connect()
+    run(other, f"{TABLES};\nBEGIN;\nSELECT FROM t WHERE id = 3 FOR UPDATE")
+    run(con, f"SET lock_timeout = 1000;\nBEGIN;\nSELECT FROM t FOR {strength} SKIP LOCKED")
+    assert outcome(con, "INSERT INTO t SELECT -id FROM t") == 100
+
+
 def test_a_skipped_row_keeps_a_weaker_lock(connect):
     con, other = connect(), connect()
     run(other, f"{TABLES};\nBEGIN;\nSELECT FROM t WHERE id = 3 FOR SHARE")
