@@ -190,9 +190,12 @@ def _new_orphans(
     for key, row in batch.items() if is_gone else ():
         if row is None or (value := read(row)) not in is_gone:
             continue
-        if is_gone[value] or not _may_be_referenced(reference, value):
+        if is_gone[value]:
             yield value
         elif (before := reference.child.newest(key)) is None or read(before) != value:
+            if added is None and not _may_be_referenced(reference, value):
+                yield value
+                continue
             if added is None:
                 added = Counter(filter(is_gone.__contains__, map(read, filter(None, children.values()))))
                 former = filter(None, map(reference.child.newest, children))
