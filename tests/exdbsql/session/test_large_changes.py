@@ -322,7 +322,7 @@ def test_a_failing_commit_finds_its_violation_outside_the_commit_lock(connect, m
     run(con, "INSERT INTO log SELECT g, least(g, 100) FROM generate_series(1, 101) g")
     lock = con.session.coordination.database.engine.commit_lock
     monkeypatch.setattr(SpilledWrites, "batches", lambda writes: is_locked.append(lock.locked()) or batches(writes))
-    assert outcome(con, "COMMIT") in ("23503", "23505")
+    assert outcome(con, "COMMIT") == ("23505" if "UNIQUE" in constraint else "23503")
     assert set(is_locked) == {False}
 
 
