@@ -21,6 +21,16 @@ CREATE TABLE log (n integer)
 COUNTED = "BEGIN UPDATE c SET n = n + 1 WHERE id = 3; RETURN NEW; END"
 
 
+def has_queued_request(database):
+    """Whether a request waits in a lock table of this node. A session also lists one that is still on its way."""
+    found = database.locks.local.listing()
+    if database.locks.cluster is not None:
+        listener = database.locks.cluster._listener
+        if (server := listener.runtime.locks.service.server) is not None:
+            found += listener.call("listing locks", lambda call: call.settle(server.table.listing()))
+    return not all(one.granted for one in found)
+
+
 class Sessions:
     """Three sessions with the settings of PostgreSQL's clients."""
 
@@ -53,11 +63,9 @@ class Sessions:
     def blocked(self, con, sql):
         """Start a statement that must wait. Returns a function that gives its rows."""
         future = self.pool.submit(self.run, con, sql)
-        eventually(lambda: future.done() or con.session.coordination.awaited, "it waits")
+        eventually(lambda: future.done() or any(map(has_queued_request, self.databases)), "it waits")
         if future.done():
             pytest.fail(f"it has not waited: {future.result()}")
-        if len(set(self.databases)) > 1:  # a request also waits for the leader's answer
-            eventually(lambda: any(not one.granted for db in self.databases for one in db.locks.listing()), "it queues")
         return lambda: future.result(DEADLINE_S)
 
     def together(self, work):

@@ -12,6 +12,7 @@ import exdbsql
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.placement import settings
 from exdbsql.engine.txn.large import spilling
+from waiting import DEADLINE_S
 
 TABLES = """CREATE TABLE t (id int PRIMARY KEY, u int UNIQUE, n int CHECK (n >= 0), s text);
 CREATE TABLE log (a int, b int);
@@ -321,7 +322,14 @@ def test_a_failing_commit_finds_its_violation_outside_the_commit_lock(connect, m
     run(con, f"{TABLES};\nALTER TABLE log ADD {constraint} INITIALLY DEFERRED;\nBEGIN")
     run(con, "INSERT INTO log SELECT g, least(g, 100) FROM generate_series(1, 101) g")
     lock = con.session.coordination.database.engine.commit_lock
-    monkeypatch.setattr(SpilledWrites, "batches", lambda writes: is_locked.append(lock.locked()) or batches(writes))
+
+    def observed(writes):
+        if is_free := lock.acquire(timeout=DEADLINE_S):  # A background thread may have it for a moment.
+            lock.release()
+        is_locked.append(not is_free)
+        return batches(writes)
+
+    monkeypatch.setattr(SpilledWrites, "batches", observed)
     assert outcome(con, "COMMIT") == ("23505" if "UNIQUE" in constraint else "23503")
     assert set(is_locked) == {False}
 
