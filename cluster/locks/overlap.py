@@ -1,8 +1,12 @@
 """The keys of a lock space in which two keys conflict as the rows of an exclusion constraint do, not by equality."""
 
 from collections.abc import Hashable, Iterable, Sequence
+from typing import Final
 
 from exdbsql.schema.values.spans import ConflictSet, comparison_of
+
+ALL: Final = None
+"""Stands for all keys of a lock space."""
 
 
 class OverlappingKeys(set[Hashable]):
@@ -25,7 +29,7 @@ class OverlappingKeys(set[Hashable]):
         """Add keys. No other method may add one."""
         for keys in map(tuple, groups):
             super().update(keys)
-            if None in self:  # The holder of `table.ALL` adds and removes any number of keys.
+            if ALL in self:  # Its holder adds and removes any number of keys.
                 self._index = None
             elif self._index is not None:
                 self._add_to_index(keys)
@@ -34,7 +38,7 @@ class OverlappingKeys(set[Hashable]):
         """Whether no key conflicts with one of `other`. The cost depends on the smaller side."""
         if isinstance(other, OverlappingKeys) and len(other) > len(self):
             return other.isdisjoint(self)
-        if None in self or None in other:  # `table.ALL`
+        if ALL in self or ALL in other:
             return False
         if len(self) == 1:
             (own,) = self

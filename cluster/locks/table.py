@@ -22,7 +22,7 @@ from functools import partial
 from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
-from exdbsql.cluster.locks.overlap import OverlappingKeys
+from exdbsql.cluster.locks.overlap import ALL, OverlappingKeys
 from exdbsql.schema.base.lock_modes import (
     AWAIT_WRITERS,
     CONFLICTS,
@@ -47,8 +47,6 @@ Space = tuple[Any, ...]
 
 Hold = tuple[Owner, int, bool]
 """An owner, a mode, and whether the lock outlasts the owner's transaction."""
-
-ALL: Final = None
 
 WAITING: Final = 0
 GRANTED: Final = 1

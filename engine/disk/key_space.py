@@ -82,7 +82,7 @@ class KeySpace:
         return list(map(self.get, keys))
 
     def _get_nearby(self, keys: Sequence[bytes]) -> list[Any]:
-        """A frozen handle must seek each key, unless it lies in the first batch of their range."""
+        """Read one batch from the lowest key on, and seek only the keys beyond it. A frozen handle has no multi-get."""
         found, values = self._read(self._prefix + min(keys), self._prefix + max(keys) + b"\0", False, len(keys))
         nearby = dict(zip(found, values, strict=True))
         return [self.get(key) if found and key > found[-1] else nearby.get(key) for key in keys]

@@ -9,8 +9,7 @@ from exdbsim.engine_machine import SCHEMA, EngineMachine
 from exdbsim.lock_world import KEYS, SESSIONS, LockWorld, Session, SimulatedHost
 from exdbsim.runs import first_failure, run_seed
 from exdbsql.cluster.features import LOCK_EPOCHS
-from exdbsql.cluster.locks.overlap import OverlappingKeys
-from exdbsql.cluster.locks.table import ALL
+from exdbsql.cluster.locks.overlap import ALL, OverlappingKeys
 from exdbsql.engine.txn.writes.references import set_constraints
 from exdbsql.schema.base.lock_modes import EXCLUSION, EXCLUSIVE
 from exdbsql.schema.ddl.parser import parse_ddl

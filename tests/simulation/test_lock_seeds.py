@@ -6,8 +6,9 @@ from exdbsim.checks import Violation
 from exdbsim.lock_world import AdvisoryWorld, EscalationWorld, LockWorld
 from exdbsql.cluster.locks.channel import Channel
 from exdbsql.cluster.locks.client import LockClient
+from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.cluster.locks.server import LockServer
-from exdbsql.cluster.locks.table import ALL, LockTable
+from exdbsql.cluster.locks.table import LockTable
 
 
 @pytest.mark.parametrize("seed", [*range(10), 109, 127])

@@ -4,7 +4,8 @@ from random import Random
 
 import pytest
 
-from exdbsql.cluster.locks.table import ALL, GRANTED, LockRequest, LockTable
+from exdbsql.cluster.locks.overlap import ALL
+from exdbsql.cluster.locks.table import GRANTED, LockRequest, LockTable
 from exdbsql.schema.base.lock_modes import CONFLICTS, FOR_UPDATE, KEY_SHARE, REPLACED, SHARED, UPDATED
 
 

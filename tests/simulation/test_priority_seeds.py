@@ -4,7 +4,8 @@ from random import Random
 
 import pytest
 
-from exdbsql.cluster.locks.table import ALL, DEADLOCK, WAITING, LockRequest, LockTable
+from exdbsql.cluster.locks.overlap import ALL
+from exdbsql.cluster.locks.table import DEADLOCK, WAITING, LockRequest, LockTable
 from exdbsql.schema.base.lock_modes import PRIORITY, UPDATED
 
 SPACE = ("row", 1)

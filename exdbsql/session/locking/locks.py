@@ -12,7 +12,8 @@ from math import inf
 from time import monotonic
 from typing import Final
 
-from exdbsql.cluster.locks.table import ALL, IMPLICIT_WAIT_S, is_guarded
+from exdbsql.cluster.locks.overlap import ALL
+from exdbsql.cluster.locks.table import IMPLICIT_WAIT_S, is_guarded
 from exdbsql.cluster.threads import fibers
 from exdbsql.commands.configuration.setting_definitions import milliseconds
 from exdbsql.commands.configuration.settings import Settings

@@ -9,7 +9,7 @@ from collections.abc import Hashable
 from time import monotonic
 from typing import Final
 
-from exdbsql.cluster.locks.table import ALL
+from exdbsql.cluster.locks.overlap import ALL
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn.transaction import Transaction
 

@@ -18,7 +18,8 @@ from itertools import filterfalse
 from time import monotonic
 from typing import Any, Final
 
-from exdbsql.cluster.locks.table import ALL, LockRequest
+from exdbsql.cluster.locks.overlap import ALL
+from exdbsql.cluster.locks.table import LockRequest
 from exdbsql.commands.planning.statement_cache import PlannedStatement
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine

@@ -5,7 +5,8 @@ from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Final
 
-from exdbsql.cluster.locks.table import ALL, LockInfo, LockRequest, Space
+from exdbsql.cluster.locks.overlap import ALL
+from exdbsql.cluster.locks.table import LockInfo, LockRequest, Space
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.session.session import Session, SessionRegistry
 

@@ -4,7 +4,8 @@ import random
 
 import pytest
 
-from exdbsql.cluster.locks.table import ALL, BUSY, DEADLOCK, GRANTED, WAITING, LockRequest, LockTable
+from exdbsql.cluster.locks.overlap import ALL
+from exdbsql.cluster.locks.table import BUSY, DEADLOCK, GRANTED, WAITING, LockRequest, LockTable
 from exdbsql.schema.base.lock_modes import (
     AWAIT_WRITERS,
     COMMIT,

@@ -18,7 +18,8 @@ from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.client import CommitLocks
-from exdbsql.cluster.locks.table import ALL, DEADLOCK, GRANTED, LockRequest
+from exdbsql.cluster.locks.overlap import ALL
+from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest
 from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.base.lock_modes import EXCLUSIVE, EXCLUSIVE_LOCK, SHARED, UPDATED
