@@ -102,7 +102,7 @@ class Database(EngineState):
             ConflictError, IntegrityError: as ``Transaction.commit`` says.
             InternalError: it changed replicated tables and the database is in a cluster.
         """
-        if self.disk.is_open:
+        if self.redo is not None or self.disk.is_open:
             spill_for_commit(transaction)
         if transaction.has_spilled:
             transaction.has_spilled = False

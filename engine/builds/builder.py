@@ -117,6 +117,7 @@ class Builder:
 
     Attributes:
         built: the build of each index that it has filled.
+        sources: the build of each table that it has filled.
     """
 
     is_final = True
@@ -125,7 +126,7 @@ class Builder:
     def __init__(self, reported: Builds | None = None) -> None:
         self._reported = reported
         self.built: dict[Index, Build] = {}
-        self._sources: dict[StoredTable, Source] = {}
+        self.sources: dict[StoredTable, Source] = {}
 
     def fill_table(self, store: StoredTable, source: Source, conversion: Conversion, recipe: object) -> None:
         """Give a new table the converted rows of `source`, and its primary index.
@@ -141,7 +142,7 @@ class Builder:
             return store.storage.build_rows(source, conversion)
 
         build = self._finished(make, recipe, subject)
-        self._sources[store] = cast(Source, build)
+        self.sources[store] = cast(Source, build)
         build.hand_over(store)
         if store.primary is not None and not store.is_on_disk:
             self.fill_index(store.primary, store.primary.split, conversion.duplicate, may_fail=False)
@@ -154,7 +155,7 @@ class Builder:
         Raises:
             Error: a duplicate, or the error of an expression.
         """
-        source: Source = self._sources.get(index.store, index.store)
+        source: Source = self.sources.get(index.store, index.store)
         recipe, subject = (index.is_primary, recipe), f"building index {index.name}"
         build = self._finished(
             lambda: index.store.storage.build_index(index, source, duplicate, may_fail), recipe, subject

@@ -12,16 +12,17 @@ from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.ddl.stores import altered_store, has_new_index_keys, indexes_for, new_store
 from exdbsql.engine.mvcc.base.versions import Key
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
-from exdbsql.engine.mvcc.staged_batch import Target, stage
+from exdbsql.engine.mvcc.staged_batch import Target, stage, stage_in_memory
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.engine.placement.sizes import bytes_in_memory
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import Changes, changes_of
 from exdbsql.engine.txn.foreign_keys import NO_LINKS
 from exdbsql.engine.txn.index_keys import CostlyKeys, IndexKeys
 from exdbsql.engine.txn.large.early_checks import Known, check_ahead
-from exdbsql.engine.txn.large.publication import move_tables, run_cancellable
+from exdbsql.engine.txn.large.publication import move_tables, must_move, run_cancellable
 from exdbsql.engine.txn.rebuilds import unique_definitions
 from exdbsql.engine.txn.resolved_ddl import ResolvedDdl, TableChange
 from exdbsql.engine.txn.state import EngineState
@@ -109,6 +110,8 @@ def rehearse(
             if type(writes) is SpilledWrites:
                 writes.thaw()  # This may copy them.
     if any(type(writes) is SpilledWrites for writes in changes.values()):
+        for store in changes:
+            finish_conversion(database, store)
         rehearsal.follow_others = _Preparation(database, tables, changes, known).renew
         rehearsal.follow_others(rehearsal)
 
@@ -120,6 +123,7 @@ class _Preparation:
         self, database: EngineState, tables: SchemaChange, changes: Mapping[StoredTable, Writes], known: Known
     ) -> None:
         self._check = partial(check_ahead, database, tables.links, changes, known)
+        self._database = database
         self._spilled = {store: writes for store, writes in changes.items() if type(writes) is SpilledWrites}
         self._new_indexes, self._attempts = tables.indexes, _MOST_PREPARATIONS
         self._proofs_hold: Callable[[], bool] = lambda: False
@@ -137,7 +141,20 @@ class _Preparation:
                 for one, writes in self._spilled.items()
             ]
             rehearsal.run("staging rows", sum(map(len, self._spilled.values())), stage(targets, rehearsal.built))
+            for one in targets:
+                if self._stays_in_memory(one):
+                    source = rehearsal.sources.get(one.table, one.table)
+                    rehearsal.run(
+                        "staging rows", len(one.writes), stage_in_memory(one, source, self._database.commit_lock)
+                    )
             self._proofs_hold = self._check(rehearsal)
+
+    def _stays_in_memory(self, target: Target) -> bool:
+        """An empty table moves only with the commit. The budget counts the committed table, not its replacement."""
+        table, database = target.table, self._database
+        counted = database.tables_by_id.get(table.definition.id, table)
+        replaced = 0 if counted is table else bytes_in_memory(counted) - bytes_in_memory(table)
+        return not (table.is_on_disk or must_move(database, table, target.writes, replaced))
 
 
 def _known_of(database: EngineState, transaction: Transaction) -> Known:

@@ -2,7 +2,7 @@
 
 An empty table takes over the key spaces of the writes. For any other, *staging* reads the rows that the writes replace,
 and puts the new rows, the deletions and the changed index entries into sorted files. The commit ingests these, as a new
-generation (:mod:`.disk.generations`).
+generation (:mod:`.disk.generations`). A table in memory has another kind of batch (:mod:`.memory.staged_rows`).
 
 A batch stays right while other rows change. If one of its own rows changes, the commit fails with a conflict. A commit
 that finds no fitting batch stages one itself, so no outcome depends on work that was done ahead (R2).
@@ -10,25 +10,29 @@ that finds no fitting batch stages one itself, so no outcome depends on work tha
 
 import heapq
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, suppress
 from functools import partial
 from itertools import chain, compress
-from typing import Final, NamedTuple, TypeGuard
+from typing import Any, Final, NamedTuple, TypeGuard, cast
 
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.rocks import BATCH_BYTES
 from exdbsql.engine.disk.sorted_files import SortedFiles
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.builds.build import Build
+from exdbsql.engine.mvcc.builds.build import Build, Source
 from exdbsql.engine.mvcc.disk.builds import DiskIndexBuild
 from exdbsql.engine.mvcc.disk.contents import Contents
 from exdbsql.engine.mvcc.disk.store import DiskStore, disk_store
 from exdbsql.engine.mvcc.encoding.layouts import FIRST_TAG
+from exdbsql.engine.mvcc.memory.staged_rows import StagedRows, apply_in_memory
+from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.spill.spilled_entries import SpilledEntries
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.errors import DataError
 
 FEW_ROWS: Final = 500
 """The commit writes so many narrow rows in less time than an ingestion takes."""
@@ -71,17 +75,52 @@ def stage(targets: Sequence[Target], built: Mapping[Index, Build]) -> Steps[None
             batch.files = files, len(batches)
 
 
+def stage_in_memory(target: Target, source: Source, commit_lock: AbstractContextManager[Any]) -> Steps[None]:
+    """Like `stage`, for a table in memory. Its rows come from `source`."""
+    table, writes, indexes = target
+    with commit_lock:
+        store, ahead = table.storage, batch_in_memory(writes)
+        if ahead is not None and ahead.holds(writes) and ahead.changes_for(table) is not None:
+            return
+        writes.proofs.pop(StagedRows, None)
+        if not isinstance(store, MemoryStore) or store.is_converting or writes.open_generation:
+            return
+        ahead = StagedRows(store, source, [*filter(None, [table.primary]), *indexes])
+    with suppress(DataError):  # An index expression fails for a row, which the commit deals with.
+        yield from ahead.prepare(writes, commit_lock)
+
+
+def batch_in_memory(writes: SpilledWrites) -> StagedRows | None:
+    """Return the result of `stage_in_memory`."""
+    return cast(StagedRows | None, writes.proofs.get(StagedRows))
+
+
 def is_staged(writes: Writes, table: StoredTable) -> TypeGuard[SpilledWrites]:
-    """Whether `apply_spilled` applies these writes, instead of the table."""
+    """Whether these are spilled writes for a table on disk."""
     return table.is_on_disk and type(writes) is SpilledWrites
 
 
-def apply_spilled(changes: Iterable[tuple[StoredTable, Writes]], version: int) -> None:
-    """Apply those of a commit's writes that are spilled and for tables on disk. A repetition finishes an interrupted call."""
-    spilled = [(disk_store(one), writes) for one, writes in changes if is_staged(writes, one)]
-    batches: dict[StagedBatch, SpilledWrites] = {}
-    for _, writes in spilled:
+def apply_spilled(changes: Iterable[tuple[StoredTable, Writes]], version: int) -> int:
+    """Apply those of a commit's writes that are spilled. Return the growth of the tables in memory in estimated bytes.
+
+    For tables on disk, a repetition finishes an interrupted call.
+    """
+    spilled = {table: writes for table, writes in changes if type(writes) is SpilledWrites}
+    ready = {table: batch_in_memory(writes) for table, writes in spilled.items() if writes.is_proven(StagedRows)}
+    for writes in spilled.values():
         writes.forget_proofs()  # Their journals need not record this commit.
+    growth = 0
+    for table, writes in spilled.items():
+        if isinstance(store := table.storage, MemoryStore):
+            growth += apply_in_memory(store, version, writes, ready.get(table))
+            writes.open_generation = lambda: None
+        writes.proofs.pop(StagedRows, None)
+    _apply_on_disk([(disk_store(table), writes) for table, writes in spilled.items() if table.is_on_disk], version)
+    return growth
+
+
+def _apply_on_disk(spilled: list[tuple[DiskStore, SpilledWrites]], version: int) -> None:
+    batches: dict[StagedBatch, SpilledWrites] = {}
     for store, writes in spilled:
         if writes.open_generation is None:  # This reads the table's former state, so it must not be repeated.
             writes.open_generation = (_handing_over if _hands_over(store.table, writes) else _ingesting)(

@@ -35,8 +35,10 @@ def resident_bytes(stores: Iterable[StoredTable]) -> int:
 
 
 def added_bytes(store: StoredTable, writes: Writes) -> int:
-    """Estimate what the new rows of a commit would take in memory."""
-    first = list(islice(writes.items(), _SAMPLED_ROWS))
-    new = [row for key, row in first if row is not None and store.newest(key) is None]
-    count = len(writes) * len(new) // (len(first) or 1)
-    return _extrapolated(store, new, count) + count * len(store.indexes) * KEY_ENTRY_BYTES
+    """Estimate the memory that a commit adds to a table with new and longer rows."""
+    first = dict(islice(writes.items(), _SAMPLED_ROWS))
+    new = {key: row for key, row in first.items() if row is not None}
+    old = [row for row in map(store.newest, new) if row is not None]
+    growth = _extrapolated(store, list(new.values()), len(new)) - _extrapolated(store, old, len(old))
+    growth += (len(new) - len(old)) * len(store.indexes) * KEY_ENTRY_BYTES
+    return max(growth, 0) * len(writes) // (len(first) or 1)

@@ -53,7 +53,7 @@ def _finish(
         database.unpruned[store] = None
         if not is_staged(writes, store):
             store.storage.apply_again(version, dict(writes.items()))
-    apply_spilled(changes, version)
+    apply_spilled([change for change in changes if change[0].is_on_disk], version)
     while dots and database.record_late_dots():  # A deletion gets a dot only if its row has one.
         pass
     for store, made in dots:

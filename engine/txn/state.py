@@ -105,6 +105,7 @@ class EngineState:
         recent: the changes committed while a SERIALIZABLE transaction was open.
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
         redo: logs changes before they are published; None if the database is not durable.
+        has_other_writers: whether a long commit could delay another session or node.
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
         on_discarded: called with rows and indexes that no new snapshot can read. It must not block.
         on_doubtful_rows: called with definitions and node-local rows, before DDL or a snapshot may discard these.
@@ -179,6 +180,7 @@ class EngineState:
         self.records_layouts = True
         self.has_level_4: Callable[[], bool] = lambda: True
         self.after_schema_change: Callable[[Definitions], None] = lambda before: None
+        self.has_other_writers: Callable[[], bool] = bool
         self.before_ddl: Callable[[], bool] | None = None
         self.failure: DiskError | None = None
         self.unreadable: DiskError | None = None
@@ -305,15 +307,13 @@ class EngineState:
                     if origins := getattr(writes, "origins", None):
                         record_moves(store, version, origins)
                     if type(writes) is SpilledWrites:
-                        if store.is_on_disk:
-                            has_spilled = True
-                            continue
-                        writes = dict(writes.items())
+                        has_spilled = True
+                        continue
                 apply = store.apply
                 if growth := apply(store, version, writes):
                     self.memory_used += growth
             if has_spilled:
-                apply_spilled(changes, version)
+                self.memory_used += apply_spilled(changes, version)
             if dots:
                 for store, made in dots:
                     if store.distributed is not None:

@@ -96,6 +96,7 @@ class Database:
         self.system_keeper = SystemKeeper(engine, replication)
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(_end_sessions, self._sessions)
+        engine.has_other_writers = partial(_has_other_writers, self._sessions, replication is not None)
         reclaimer = Reclaimer(engine, self._release_stale_plans)
         engine.on_discarded, engine.disk.damaged_files.free_discarded = reclaimer.note, reclaimer.collect
         if replication is not None:
@@ -367,6 +368,10 @@ class Database:
 
     def __exit__(self, *exception: object) -> None:
         self.close()
+
+
+def _has_other_writers(sessions: set[Session], is_member: bool) -> bool:
+    return is_member or len(sessions) > 1
 
 
 def _end_sessions(sessions: set[Session], name: str) -> None:

@@ -464,7 +464,7 @@ class Replication:
                 self.prefer_level(LOCK_EPOCHS)
             if not self._engine.sends_keys:
                 self._activate_features(transaction)
-            if self._engine.disk.is_open:
+            if self.storage is not None or self._engine.disk.is_open:
                 spill_for_commit(transaction)
             if transaction.has_spilled:
                 large = ExitStack()

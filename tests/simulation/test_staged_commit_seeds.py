@@ -17,6 +17,7 @@ from exdbsql.engine.builds.builder import Builds, Rehearsal
 from exdbsql.engine.ddl.rehearsal import rehearse_transaction
 from exdbsql.engine.ddl.resolution import resolve
 from exdbsql.engine.mvcc import staged_batch
+from exdbsql.engine.mvcc.memory.staged_rows import StagedRows
 from exdbsql.engine.placement.settings import StorageSettings
 from exdbsql.engine.txn import history_summary
 from exdbsql.engine.txn.large.spilling import spill_table
@@ -84,9 +85,12 @@ class StagingMachine(SummaryMachine):
         self.staged_commits = 0
         self._unsent, self._rng = [], None
         placement = self.engine.placement
-        placement.settings = StorageSettings("memory" if node_id == 2 else "disk")
+        placement.settings = StorageSettings(self._storage())
         if node_id == 0:
             placement.place(self.engine.tables.values())
+
+    def _storage(self):
+        return "memory" if self.node_id == 2 else "disk"
 
     def command(self, rng):
         self._rng = rng
@@ -173,6 +177,17 @@ class RehearsingMachine(StagingMachine):
         for store in self.engine.tables.values() if command[2:8] == b"staged" else ():
             store.check()
         return result
+
+
+class ResidentMachine(RehearsingMachine):
+    """Nodes 0 and 1 stage their commits for tables that stay in memory."""
+
+    def __init__(self, node_id):
+        super().__init__(node_id)
+        self.engine.placement.allows_disk = lambda table: node_id != 2
+
+    def _storage(self):
+        return "memory"
 
 
 class RepeatingMachine(StagingMachine):
@@ -281,9 +296,9 @@ def test_a_rehearsal_stops_waiting_for_a_stage_that_is_gone():
         machine.replication.log.rehearse(plan, Rehearsal(Builds(), machine.engine.commit_lock, discard))
 
 
-def rehearsing():
+def rehearsing(machine=RehearsingMachine):
     return {
-        "machine": type("RehearsingMachine", (RehearsingMachine,), {"_board": {}}),
+        "machine": type(machine.__name__, (machine,), {"_board": {}}),
         "ranks": (1, 1, 1),
         "kind": RivalWorld,
     }
@@ -311,6 +326,31 @@ def test_rehearsals_change_no_outcome(monkeypatch, seeds):
 def test_a_broken_rehearsal_is_found(monkeypatch, target, broken):
     monkeypatch.setattr(f"exdbsql.engine.{target}", broken)
     assert first_failure(range(20), lambda replica: None, **rehearsing()) is not None
+
+
+@pytest.mark.parametrize("seeds", SEEDS[1:])
+def test_batches_in_memory_change_no_outcome(monkeypatch, seeds):
+    applied, apply = [], StagedRows.apply
+    monkeypatch.setattr("exdbsql.engine.mvcc.memory.staged_rows.MOST_IN_PLACE", 1)
+    monkeypatch.setattr(StagedRows, "apply", lambda *arguments: applied.append(1) or apply(*arguments))
+    for seed in seeds:
+        run_seed(seed, disks=seed % 2 == 1, **rehearsing(ResidentMachine))
+    assert applied
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("target", "broken"),
+    [
+        ("memory.staged_rows.StagedRows.holds", lambda *_: True),
+        ("memory.staged_rows._IndexChange.compare", lambda *_: None),
+        ("memory.store.MemoryStore._lengthen_chains", lambda *_: None),
+    ],
+)
+def test_a_broken_batch_in_memory_is_found(monkeypatch, target, broken):
+    monkeypatch.setattr("exdbsql.engine.mvcc.memory.staged_rows.MOST_IN_PLACE", 0)
+    monkeypatch.setattr(f"exdbsql.engine.mvcc.{target}", broken)
+    assert first_failure(range(20), lambda replica: None, **rehearsing(ResidentMachine)) is not None
 
 
 @pytest.fixture

@@ -13,7 +13,8 @@ from typing import Any, cast
 from exdbsql.engine.mvcc.base.disposal import Footprint
 from exdbsql.engine.mvcc.base.projection import Projection
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.builds.build import Build, FixedRows, Source
+from exdbsql.engine.mvcc.builds.build import FixedRows, Source
+from exdbsql.engine.mvcc.memory.index_build import IndexBuild
 from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.memory.takeover import converted_size
 from exdbsql.engine.mvcc.tables.index import Gone, Index, LazyGone
@@ -74,7 +75,7 @@ class BorrowedStore(MemoryStore):
 
     def build_index(
         self, index: Index, source: Source, duplicate: Callable[[Any], Error] | None, may_fail: bool
-    ) -> Build:
+    ) -> IndexBuild:
         """A build lists keys and rows separately, and a commit to the lender could change their order."""
         return super().build_index(index, FixedRows(dict(self._rows.items())), duplicate, may_fail)
 

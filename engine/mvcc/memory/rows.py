@@ -52,6 +52,7 @@ class MemoryRows(Storage):
         _recent: see :mod:`exdbsql.engine.mvcc.memory.recent_commits`.
         _has_gone: whether a commit may have added to `_gone` of an index since the last pruning.
         _deep: keys whose chains want thinning.
+        _spent: for each staged commit, its version and what frees its old rows gradually after the pruning.
     """
 
     def __init__(self, table: StoredTable) -> None:
@@ -69,6 +70,7 @@ class MemoryRows(Storage):
         self._swept_floor = -1
         self._predecessor: MemoryRows | None = None
         self._deep: list[Key] = []
+        self._spent: list[tuple[int, list[Disposal]]] = []
 
     def _adopt_rows(self, rows: dict[Key, Row], size: int, disposal: Disposal | None = None) -> None:
         """Replace the rows. `disposal` is that of the rows' other owner."""

@@ -264,7 +264,7 @@ class MemoryStore(MemoryRows):
 
     def build_index(
         self, index: Index, source: Source, duplicate: Callable[[Any], Error] | None, may_fail: bool
-    ) -> Build:
+    ) -> IndexBuild:
         return (InvertedBuild if index.is_inverted else IndexBuild)(self, index, source, duplicate, may_fail)
 
     def followed(self) -> Any:
@@ -298,7 +298,8 @@ class MemoryStore(MemoryRows):
         """A sweep visits all chains, so it waits until enough commits and calls have added to `_credit`."""
         if floor is not None and floor < self.table.changed_at:
             self._credit += 8
-            if floor > self._swept_floor and self._credit >= len(self._chains):
+            is_futile = self._spent and floor < self._spent[0][0]  # Nearly all chains would stay.
+            if not is_futile and floor > self._swept_floor and self._credit >= len(self._chains):
                 self._sweep(floor)
             return False
         self._chains, self.table.moves = {}, []
@@ -307,7 +308,7 @@ class MemoryStore(MemoryRows):
             for index in self.table.secondary_indexes() if self.table.retired else self.table.indexes.values():
                 if index._gone:
                     index._gone = {}
-            self._has_gone, self._predecessor = False, None
+            self._has_gone, self._predecessor, self._spent = False, None, []
         return True
 
     def _sweep(self, floor: int) -> None:
@@ -321,6 +322,7 @@ class MemoryStore(MemoryRows):
         for index in self.table.secondary_indexes():
             index.forget_gone(floor)
         self._forget_predecessors(floor)
+        self._spent = [one for one in self._spent if one[0] > floor]
         self._swept_floor = floor
         self._credit = 0
 

@@ -51,11 +51,16 @@ _payload: Final = itemgetter(slice(len(FIRST_TAG), None))
 
 
 class Proof(Protocol):
-    """Shows that a check of the commit passes (:mod:`exdbsql.engine.txn.large.early_checks`)."""
+    """Work for the commit that stays right beside others (:mod:`exdbsql.engine.txn.large.early_checks`)."""
 
-    def holds(self, writes: "SpilledWrites") -> bool: ...
+    def keys_behind(self) -> int:
+        """Return the most keys that others have changed in one table, and that `holds` has yet to examine."""
 
-    def close(self) -> None: ...
+    def holds(self, writes: "SpilledWrites", most: int | None = None) -> bool:
+        """Whether the work is still right, as far as the next `most` changed keys of each table show."""
+
+    def close(self) -> None:
+        """Stop following other commits. This takes no lock."""
 
 
 class SpilledWrites(LargeWrites):
@@ -71,7 +76,7 @@ class SpilledWrites(LargeWrites):
         changes: counts the calls that have changed it.
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
-        proofs: the checks of the commit that it has made, by subject.
+        proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
         rejected: for each check that has failed on the origin, the batch at which it did.
         open_generation: the first step of their application, once their commit has decided on it.
     """

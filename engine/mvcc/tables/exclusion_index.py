@@ -134,6 +134,8 @@ class ExclusionIndex(ComputedIndex):
 
     __slots__ = ("classes", "comparison", "exclusion", "key")
 
+    entry_cost = 10
+
     def __init__(self, store: "StoredTable", definition: IndexDef, compile: Callable[[], IndexFunction]) -> None:
         assert definition.exclusion is not None
         self.exclusion = definition.exclusion

@@ -130,6 +130,8 @@ class Index:
     is_primary: ClassVar[bool] = False
     is_computed: ClassVar[bool] = False
     is_inverted: ClassVar[bool] = False
+    entry_cost: ClassVar[int] = 1
+    """The relative time that a commit takes to change the entries of a row."""
 
     def __init__(
         self,
@@ -275,6 +277,31 @@ class Index:
         if value is not OUTSIDE:
             self._gone.setdefault(value, {})[key] = version
 
+    def note_all_gone(self, lost: Mapping[Key, Any], version: int) -> None:
+        """Like `note_gone`, for the values of many keys. The caller must not change them afterwards."""
+        self._note_many(lambda: zip(lost.values(), lost, strict=True), version, is_lazy=True)
+
+    def _note_many(self, pairs: Callable[[], Iterable[tuple[Any, Key]]], version: int, *, is_lazy: bool) -> None:
+        def recorded_in(gone: Gone) -> Gone:
+            for value, key in pairs():
+                if value is not OUTSIDE:
+                    gone.setdefault(value, {})[key] = version
+            return gone
+
+        is_lazy = is_lazy and not self._gone
+        self._gone = LazyGone(lambda: recorded_in({})) if is_lazy else recorded_in(self._former_values())
+
+    def change_entries(
+        self, entries: ColumnEntries | GroupedEntries, lost: Mapping[Key, Any], gained: Mapping[Key, Any]
+    ) -> None:
+        """Remove and add the values of some keys, in its own entries or in those of a build."""
+        if self.is_primary and not isinstance(entries, GroupedEntries):
+            entries.ordered.remove_sorted(self.order.sorted_entries(lost))
+            entries.ordered.add_sorted(self.order.sorted_entries(gained))
+        else:
+            entries.remove_many(zip(lost.values(), lost, strict=True))
+            entries.add_many(zip(gained.values(), gained, strict=True))
+
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """One row changed, appeared (`before` is None) or vanished (`after` is None)."""
         value_of = self.stored_value_of
@@ -309,18 +336,11 @@ class Index:
 
     def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
         """Remove existing rows. The caller must not change the collections afterwards."""
-        value_of = self.value_of
-
-        def recorded_in(gone: Gone) -> Gone:
-            for value, key in zip(map(value_of, former), keys, strict=True):
-                if value is not OUTSIDE:
-                    gone.setdefault(value, {})[key] = version
-            return gone
-
-        if self._gone or self.is_computed:  # a reader must not evaluate expressions for the commit
-            self._gone = recorded_in(self._former_values())
-        else:
-            self._gone = LazyGone(lambda: recorded_in({}))
+        value_of, is_lazy = (
+            self.value_of,
+            not self.is_computed,
+        )  # A reader must not evaluate expressions for the commit.
+        self._note_many(lambda: zip(map(value_of, former), keys, strict=True), version, is_lazy=is_lazy)
         self._entries.remove_many(self.pairs(keys, former))
 
     def discard(self, rows: Mapping[Key, Row]) -> None:

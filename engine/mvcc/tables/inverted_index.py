@@ -59,6 +59,7 @@ class InvertedIndex(ComputedIndex):
     __slots__ = ("_postings", "classes")
 
     is_inverted: ClassVar[bool] = True
+    entry_cost: ClassVar[int] = 10
 
     def __init__(
         self,
@@ -96,6 +97,10 @@ class InvertedIndex(ComputedIndex):
     def note_gone(self, value: Any, key: Key, version: int) -> None:
         """Keep for older snapshots that `key` had another entry until `version`."""
         note_changed(self._former_values(), (key,), version)
+
+    def note_all_gone(self, lost: Mapping[Key, Any], version: int) -> None:
+        """Like `note_gone`, for many keys."""
+        note_changed(self._former_values(), lost, version)
 
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """Like `Index.replace`."""

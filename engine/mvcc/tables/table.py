@@ -72,6 +72,7 @@ class StoredTable:
         former: what those snapshots read instead (:mod:`exdbsql.engine.ddl.snapshot_catalog`), or None.
         successor: for a node-local table of a cluster, the store that has replaced it and the conversion of a row.
         renamed_at: version at which it got its name; 0 if that is its first.
+        row_cost: the relative time that a commit takes for a row with its index entries.
         row_functions: a definition and its row functions, compiled on first use (:mod:`exdbsql.engine.txn.row_rules`).
         size_of: estimated bytes of a row; None without a memory limit.
         size_of_rows: their sum over some rows; 0 without a memory limit.
@@ -112,6 +113,7 @@ class StoredTable:
         "renamed_at",
         "reserved",
         "retired",
+        "row_cost",
         "row_functions",
         "shape",
         "sharing",
@@ -163,6 +165,7 @@ class StoredTable:
         self.indexes: dict[str, Index] = {key.name: make_unique_index(self, key) for key in definition.uniques}
         self.unique_indexes: tuple[Index, ...] = tuple(self.indexes.values())
         self.checked_indexes = self.unique_indexes
+        self.row_cost = 1 + len(self.indexes)
         self.functional_indexes = tuple(one for one in self.unique_indexes if isinstance(one, ComputedIndex))
         self.costly_indexes: tuple[ComputedIndex, ...] = ()
         self.use(new_store(self))
@@ -311,6 +314,7 @@ class StoredTable:
         retired = [index for index in self.retired_indexes() if index not in dropped]
         self.retired = list(map(weakref.ref, [*retired, *dropped]))
         self.indexes = dict(indexes)
+        self.row_cost = 1 + sum(index.entry_cost for index in indexes.values())
         self.storage.attach()
         self.unique_indexes = tuple(index for index in indexes.values() if index.unique)
         self.checked_indexes = tuple(index for index in indexes.values() if index.unique or index.is_computed)

@@ -15,7 +15,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple, cast
 from exdbsql.engine.builds.builder import Rehearsal
 from exdbsql.engine.disk.spilled_map import SpilledMap
 from exdbsql.engine.mvcc.base.reservations import SpilledReservations
+from exdbsql.engine.mvcc.spill import spilled_writes
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.staged_batch import batch_in_memory
 from exdbsql.engine.mvcc.tables.exclusion_index import ExclusionIndex
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import Writes
@@ -84,9 +86,9 @@ class Proof:
     def _present_definitions(self) -> list[object]:
         return [one.dropped or (one.definition, one.checked_indexes) for one in (*self._originals, *self._journals)]
 
-    def steps_behind(self) -> int:
-        """Return the number of bounded calls of `holds` that examine all changes so far."""
-        return 1 + max([len(journal.former) for journal in self._journals.values()], default=0) // _KEYS_PER_STEP
+    def keys_behind(self) -> int:
+        """Return the most keys of one table that `holds` has yet to examine."""
+        return max([len(journal.former) for journal in self._journals.values()], default=0)
 
     def close(self) -> None:
         """Stop following the tables."""
@@ -114,7 +116,12 @@ class _Proofs:
 
     def __init__(self, database: "EngineState", known: Known) -> None:
         self._database, self._version, self._is_origin = database, known.version, known.snapshot is not None
-        self._proofs: dict[Proof, SpilledWrites] = {}
+        self._proofs: dict[spilled_writes.Proof, SpilledWrites] = {}
+
+    def follow(self, writes: SpilledWrites) -> None:
+        """Let the batch of a table in memory catch up with the proofs."""
+        if (batch := batch_in_memory(writes)) is not None:
+            self._proofs[batch] = writes
 
     def prove(self, writes: SpilledWrites, check: Check) -> Steps[None]:
         """Give the writes a proof, unless the check fails. No lock is held between the steps."""
@@ -145,7 +152,7 @@ class _Proofs:
         """Examine the latest changes, so that the journals stay short. Return whether all proofs still hold."""
         hold = True
         for proof, writes in self._proofs.items():
-            for _ in range(proof.steps_behind()):
+            for _ in range(1 + proof.keys_behind() // _KEYS_PER_STEP):
                 with self._database.commit_lock:
                     hold &= proof.holds(writes, _KEYS_PER_STEP)
         return hold
@@ -163,6 +170,7 @@ def check_ahead(
     reserved: dict[StoredTable, SpilledReservations] = {}
     for store, writes in written.items():
         if type(writes) is SpilledWrites:
+            proofs.follow(writes)
             subject, checks = f"checking rows of table {store.name}", []
             if known.snapshot is not None and store.is_committed:
                 checks.append(_conflict_check(store, known.snapshot))

@@ -1,11 +1,13 @@
 """Does the long work of a commit with spilled writes before it takes the commit lock."""
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.engine.mvcc.base.row_sizes import ROW_BYTES
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.table import StoredTable
-from exdbsql.engine.placement.sizes import added_bytes
+from exdbsql.engine.placement.sizes import added_bytes, bytes_in_memory
 from exdbsql.engine.txn.large.spilling import spill_table
 
 if TYPE_CHECKING:
@@ -15,19 +17,22 @@ if TYPE_CHECKING:
 
 MOST_UNSTAGED: Final = 10_000
 """A commit writes at most so many rows and index entries on disk under the commit lock."""
+_IN_MEMORY_PER_DISK: Final = 4
+"""So many of them in memory count as one."""
 
 _COPIED_PER_WRITTEN: Final = 10
 """An altered table with spilled writes is copied. That is worth it for up to so many rows for each written one."""
 
 
 def spill_for_commit(transaction: "Transaction") -> None:
-    """Spill the writes to tables on disk that fit in memory, but would keep the commit lock for long."""
+    """Spill the writes that fit in memory, but would keep the commit lock for long."""
     total = 0
     for store, overlay in transaction.by_table.items():
-        if store.is_on_disk and not overlay.is_spilled:
-            total += (cost := len(overlay.writes) * (1 + len(store.indexes)))
+        if not overlay.is_spilled:
+            cost = len(overlay.writes) * store.row_cost // (1 if store.is_on_disk else _IN_MEMORY_PER_DISK)
+            total += cost
             if total > MOST_UNSTAGED and _may_stage(transaction._database, store, len(overlay.writes)):
-                spill_table(transaction, store)
+                run_cancellable(transaction, partial(spill_table, transaction, store))
                 total -= cost
 
 
@@ -35,12 +40,18 @@ def _may_stage(database: "EngineState", store: StoredTable, rows: int) -> bool:
     """Certification aborts other commits if it cannot list keys: of functional indexes, and all below feature level 4."""
     if database.in_cluster and any(index.is_constraint for index in store.functional_indexes):
         return False
+    if not (store.is_on_disk or (database.placement.allows_disk(store.definition) and database.has_other_writers())):
+        return False
     return database.has_level_4() and (store.is_committed or store.count() < _COPIED_PER_WRITTEN * rows)
 
 
-def must_move(database: "EngineState", store: StoredTable, writes: SpilledWrites) -> bool:
-    """Whether a table must move to disk before it takes the writes."""
-    return not store.is_on_disk and database.placement.wants_disk(store.definition, added_bytes(store, writes))
+def must_move(database: "EngineState", store: StoredTable, writes: SpilledWrites, freed: int = 0) -> bool:
+    """Whether a table must move to disk before it takes the writes. The commit's DDL has `freed` some bytes."""
+    if store.is_on_disk:
+        return False
+    sampled = added_bytes(store, writes) if writes.has_form_of(store) else 0  # DDL may have changed the columns.
+    least = writes.size + writes.row_count * ROW_BYTES - bytes_in_memory(store)  # A sample can miss the long rows.
+    return database.placement.wants_disk(store.definition, max(sampled, least) - freed)
 
 
 def move_tables(database: "EngineState", written: Mapping[int, object]) -> None:

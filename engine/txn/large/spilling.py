@@ -8,15 +8,18 @@ A transaction is *bulk* once it has written `BULK_BYTES` to spilled buffers. Fro
 """
 
 from collections.abc import Callable, Iterable
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 from weakref import WeakKeyDictionary
 
+from exdbsql.engine.disk.key_space import BATCH_KEYS
 from exdbsql.engine.mvcc.base.row_sizes import COLUMN_BYTES, ROW_BYTES, rows_size_function
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.overlay import Overlay
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
+from exdbsql.schema.base.preemption import yielding
 from exdbsql.schema.model.table import Table
 
 if TYPE_CHECKING:
@@ -91,7 +94,9 @@ def spill_table(txn: "Transaction", store: StoredTable) -> None:
     overlay = txn.by_table.setdefault(store, Overlay(store))
     if not overlay.is_spilled:
         writes = SpilledWrites(txn._database.disk, store)
-        writes.update(overlay.writes)
+        items = iter(yielding(overlay.writes.items()))
+        while batch := dict(islice(items, BATCH_KEYS)):
+            writes.update(batch)
         overlay.writes, overlay.indexed, txn.has_spilled = writes, None, True
         _schedule_review(txn)
 

@@ -10,7 +10,10 @@ from exdbsql.engine.ddl import rehearsal
 from exdbsql.engine.disk.key_space import KeySpace
 from exdbsql.engine.disk.rocks import Rocks
 from exdbsql.engine.mvcc import staged_batch
+from exdbsql.engine.mvcc.memory import staged_rows
+from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
+from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.placement import settings
 
 pytestmark = pytest.mark.rocksdb
@@ -32,11 +35,21 @@ def run(con, script):
         con.execute(text)
 
 
-@pytest.fixture
-def sessions(tmp_path, monkeypatch):
-    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings("disk", spill=4000))
+on_disk = pytest.mark.parametrize("sessions", ["disk"], indirect=True)
+in_memory = pytest.mark.parametrize("sessions", ["memory", "rebuilt"], indirect=True)
+
+
+@pytest.fixture(params=["disk", "memory", "rebuilt"])
+def sessions(request, tmp_path, monkeypatch):
+    """The tables are on disk, or in memory with indexes that a commit changes in place or builds anew."""
+    small = settings.StorageSettings("disk", spill=4000)
+    monkeypatch.setattr(settings, "DEFAULT", small if request.param == "disk" else settings.StorageSettings())
+    for module in ("txn.large.publication", "placement.placement"):  # Its sample would count as a pass.
+        monkeypatch.setattr(f"exdbsql.engine.{module}.added_bytes", lambda *_: 0)
+    if request.param == "rebuilt":
+        monkeypatch.setattr(staged_rows, "MOST_IN_PLACE", 0)
     monkeypatch.setattr(staged_batch, "FEW_ROWS", 0)
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 50)
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
     with closing(exdbsql.connect(tmp_path / "db")) as con, closing(exdbsql.connect(tmp_path / "db")) as other:
         con.autocommit = other.autocommit = True
         (engine := con.session.engine).is_debug = False
@@ -150,6 +163,7 @@ def test_old_and_new_readers(sessions, commit, monkeypatch, ingests):
     assert not list(con.session.engine.disk.files.glob("staged-*"))
 
 
+@on_disk
 def test_progress_and_cancellation(sessions, commit, monkeypatch):
     (con, other), phases, add = sessions, [], staged_batch.SortedFiles.add
 
@@ -164,3 +178,52 @@ def test_progress_and_cancellation(sessions, commit, monkeypatch):
         commit(PURGE)
     assert (raised.value.sqlstate, phases[0]) == ("57014", ("staging rows", 100, True))
     assert con.execute("SELECT count(*) FROM p").fetchone() == (120,)
+
+
+@in_memory
+@pytest.mark.parametrize(
+    "index", ["(n, name)", "(lower(name)) WHERE n > 9", "USING gin ((ARRAY[n]))", "(name)", "(nullif(n, 7) DESC)"]
+)
+def test_staged_entries_follow_other_commits(sessions, commit, index):
+    run(sessions[0], f"CREATE INDEX ON p {index}")
+    others = (
+        "UPDATE p SET n = 7, name = 'x' WHERE id = 101; DELETE FROM p WHERE id = 102; INSERT INTO p VALUES (0, 'y', 7)"
+    )
+    assert commit(f"{RENAME}; DELETE FROM p WHERE id BETWEEN 50 AND 100", others) == 0
+    assert sessions[1].execute("SELECT id FROM p WHERE ARRAY[n] @> '{7}' ORDER BY 1").fetchall() == [(0,), (7,), (101,)]
+
+
+@in_memory
+@pytest.mark.parametrize(
+    ("owner", "step"),
+    [(MemoryStore, "_lengthen_chains"), (Index, "note_all_gone"), (MemoryStore, "note_growth")],
+)
+def test_an_interrupted_commit_in_memory_is_completed(sessions, commit, monkeypatch, owner, step):
+    def interrupt():
+        raise KeyboardInterrupt
+
+    (con, reader), query = sessions, "SELECT count(*), (SELECT id FROM p WHERE name = '7') FROM p"
+    run(reader, f"BEGIN ISOLATION LEVEL REPEATABLE READ; {query}")
+    after_first_call(monkeypatch, owner, step, interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        commit(f"{RENAME}; {PURGE}")
+    assert [one.execute(query).fetchone() for one in (con, reader)] == [(20, None), (120, 7)]
+
+
+def test_the_only_session_stages_nothing_for_a_table_in_memory(tmp_path, monkeypatch):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings())
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 0)
+    with closing(exdbsql.connect(tmp_path / "db")) as con:
+        run(con, f"{SCHEMA}; {RENAME}; COMMIT")
+        assert not con.session.engine.disk.is_open
+
+
+@pytest.mark.parametrize("ddl", ["", "ALTER TABLE t ADD n int;"])
+@pytest.mark.parametrize("length", ["3000", "id / 100 * 1000"])
+def test_a_table_moves_before_longer_rows_exceed_the_budget(tmp_path, monkeypatch, ddl, length):
+    monkeypatch.setattr(settings, "DEFAULT", settings.StorageSettings(budget=500_000, spill=20_000))
+    with closing(exdbsql.connect(tmp_path / "db")) as con:
+        run(con, "CREATE TABLE t (id int PRIMARY KEY, s text); INSERT INTO t SELECT generate_series(1, 500); COMMIT")
+        monkeypatch.delattr(staged_batch, "apply_in_memory")
+        run(con, f"{ddl} UPDATE t SET s = repeat('x', {length}); COMMIT")
+        assert con.session.engine.table("t").is_on_disk
