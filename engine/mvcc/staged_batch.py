@@ -10,11 +10,12 @@ that finds no fitting batch stages one itself, so no outcome depends on work tha
 
 import heapq
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, suppress
+from contextlib import AbstractContextManager
 from functools import partial
 from itertools import chain, compress
 from typing import Any, Final, NamedTuple, TypeGuard, cast
 
+from exdbsql.engine.disk.errors import DiskError
 from exdbsql.engine.disk.key_space import BATCH_KEYS, KeySpace
 from exdbsql.engine.disk.rocks import BATCH_BYTES
 from exdbsql.engine.disk.sorted_files import SortedFiles
@@ -32,7 +33,7 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import LISTED_KEYS, Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.base.steps import Steps
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import Error
 
 FEW_ROWS: Final = 500
 """The commit writes so many narrow rows in less time than an ingestion takes."""
@@ -86,8 +87,12 @@ def stage_in_memory(target: Target, source: Source, commit_lock: AbstractContext
         if not isinstance(store, MemoryStore) or store.is_converting or writes.open_generation:
             return
         ahead = StagedRows(store, source, [*filter(None, [table.primary]), *indexes])
-    with suppress(DataError):  # An index expression fails for a row, which the commit deals with.
+    try:
         yield from ahead.prepare(writes, commit_lock)
+    except DiskError:
+        raise
+    except Error:  # The expression of an index, perhaps a dropped one, fails for a row. The commit decides.
+        pass
 
 
 def batch_in_memory(writes: SpilledWrites) -> StagedRows | None:
@@ -95,7 +100,7 @@ def batch_in_memory(writes: SpilledWrites) -> StagedRows | None:
     return cast(StagedRows | None, writes.proofs.get(StagedRows))
 
 
-def is_staged(writes: Writes, table: StoredTable) -> TypeGuard[SpilledWrites]:
+def is_ingested(writes: Writes, table: StoredTable) -> TypeGuard[SpilledWrites]:
     """Whether these are spilled writes for a table on disk."""
     return table.is_on_disk and type(writes) is SpilledWrites
 
@@ -113,8 +118,7 @@ def apply_spilled(changes: Iterable[tuple[StoredTable, Writes]], version: int) -
     for table, writes in spilled.items():
         if isinstance(store := table.storage, MemoryStore):
             growth += apply_in_memory(store, version, writes, ready.get(table))
-            writes.open_generation = lambda: None
-        writes.proofs.pop(StagedRows, None)
+            writes.mark_applied()
     _apply_on_disk([(disk_store(table), writes) for table, writes in spilled.items() if table.is_on_disk], version)
     return growth
 
@@ -134,8 +138,7 @@ def _apply_on_disk(spilled: list[tuple[DiskStore, SpilledWrites]], version: int)
     for store, writes in spilled:
         store.drop_caches()  # Readers of the newest rows may have filled them meanwhile.
         store._contents.statistics.clear()
-        writes.open_generation = lambda: None
-        writes.drop_derived()
+        writes.mark_applied()
 
 
 def replace_all(table: StoredTable, version: int, writes: SpilledWrites, stand_ins: Mapping[Index, Index]) -> None:

@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.base.versions import Key, Row
 from exdbsql.engine.mvcc.dots.conflict_log import ConflictLog
 from exdbsql.engine.mvcc.dots.dot_aliases import DotAliases
 from exdbsql.engine.mvcc.dots.version_vectors import KeyDots
-from exdbsql.engine.mvcc.staged_batch import Target, is_staged, stage
+from exdbsql.engine.mvcc.staged_batch import Target, is_ingested, stage
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.replication.pieces import exceeds_one_step, piece_rows, pieces, slices
 from exdbsql.engine.replication.spilled_changes import Piece, SpilledChanges
@@ -247,7 +247,7 @@ class PreparedExchange:
         targets = [
             Target(one.store, writes, one.store.secondary_indexes())
             for one in self.live()
-            if (writes := one.writes) and is_staged(writes, one.store)
+            if (writes := one.writes) and is_ingested(writes, one.store)
         ]
         before, count = self.progress, sum(len(one.writes) for one in targets)
         for done in itertools.accumulate(stage(targets, {})):

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Protocol
 
 from exdbsql.engine.mvcc.base.versions import Key, Row
-from exdbsql.engine.mvcc.staged_batch import apply_spilled, is_staged
+from exdbsql.engine.mvcc.staged_batch import apply_spilled, is_ingested
 from exdbsql.engine.mvcc.tables.commit_dots import StoreDots
 from exdbsql.engine.mvcc.tables.table import StoredTable
 
@@ -51,7 +51,7 @@ def _finish(
         store.changed_at = version
     for store, writes in changes:
         database.unpruned[store] = None
-        if not is_staged(writes, store):
+        if not is_ingested(writes, store):
             store.storage.apply_again(version, dict(writes.items()))
     apply_spilled([change for change in changes if change[0].is_on_disk], version)
     while dots and database.record_late_dots():  # A deletion gets a dot only if its row has one.

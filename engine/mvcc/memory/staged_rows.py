@@ -78,12 +78,12 @@ class StagedRows:
         self._new: dict[Key, Row] = {}
         self._deleted: list[Key] = []
         self._growth = 0
+        self._is_right = True
 
     def prepare(self, writes: SpilledWrites, commit_lock: AbstractContextManager[Any]) -> Steps[None]:
         """Do the long work. No lock is held between the steps. Raises the error of an index expression."""
         for batch in writes.batches():
-            with commit_lock:  # for the pools
-                new = self._table.sharing.writes({key: row for key, row in batch.items() if row is not None}, False)
+            new = self._table.sharing.writes({key: row for key, row in batch.items() if row is not None}, False)
             self._add({**batch, **new}, new)
             yield len(batch)
         room, rebuilt = max(MOST_IN_PLACE, len(self._rows) // _BUILT_PER_CHANGED), []
@@ -133,8 +133,9 @@ class StagedRows:
 
     def holds(self, writes: SpilledWrites, most: int | None = None) -> bool:
         """Follow the next `most` keys that others have changed. Return whether the batch is still right."""
-        journal, self._journal = self._journal, None
-        if journal is None or not journal.follows(self._source.followed()):
+        journal, was_right, self._is_right = self._journal, self._is_right, False  # also after an interrupt
+        if journal is None or not (was_right and journal.follows(self._source.followed())):
+            self.close()
             return False
         old = {key: journal.former.pop(key) for key in list(islice(journal.former, most))}
         if self._old.keys().isdisjoint(old):
@@ -144,8 +145,8 @@ class StagedRows:
                         later = _IndexChange(change.index)
                         later.compare(old, {key: self._rows.get(key) for key in old})
                         change.index.change_entries(change.build.entries, later.lost, later.gained)
-                self._journal = journal
-        return self._journal is not None
+                self._is_right = True
+        return self._is_right
 
     def changes_for(self, table: StoredTable) -> dict[Index, _IndexChange] | None:
         """Return the change of each index, or None if the batch is for other rows or indexes.

@@ -93,7 +93,7 @@ class SpilledWrites(LargeWrites):
         self._highest = b""  # No key above it was ever written, which saves a load in key order all lookups.
         self._form: tuple[bytes, tuple[int, ...]] | None = None
         self._entries: list[SpilledEntries] = []
-        self.proofs: dict[object, Proof] = {}
+        self.proofs: dict[object, Proof | None] = {}
         self.rejected: dict[object, Writes] = {}
         self._read_by: WeakKeyDictionary[Index, None] = WeakKeyDictionary()  # shared with the copies
         self._last: Writes = {}  # The checks of a statement read the batch that it has just written.
@@ -366,14 +366,20 @@ class SpilledWrites(LargeWrites):
         return proof is not None and proof.holds(self)
 
     def forget_proofs(self) -> None:
-        """Stop following other commits."""
-        for proof in list(self.proofs.values()):
+        """Stop following other commits, and free the proofs. Their subjects stay."""
+        proofs, self.proofs = self.proofs, dict.fromkeys(self.proofs)
+        for proof in filter(None, list(proofs.values())):
             proof.close()
 
     def drop_derived(self) -> None:
         """Free all but the writes."""
         self._entries, self._last, self.staged = [], {}, None
         self.forget_proofs()
+
+    def mark_applied(self) -> None:
+        """Free all but the writes, and make a repeated application and further rehearsals do nothing."""
+        self.open_generation = lambda: None
+        self.drop_derived()
 
     # Logs
 

@@ -295,12 +295,8 @@ class Index:
         self, entries: ColumnEntries | GroupedEntries, lost: Mapping[Key, Any], gained: Mapping[Key, Any]
     ) -> None:
         """Remove and add the values of some keys, in its own entries or in those of a build."""
-        if self.is_primary and not isinstance(entries, GroupedEntries):
-            entries.ordered.remove_sorted(self.order.sorted_entries(lost))
-            entries.ordered.add_sorted(self.order.sorted_entries(gained))
-        else:
-            entries.remove_many(zip(lost.values(), lost, strict=True))
-            entries.add_many(zip(gained.values(), gained, strict=True))
+        entries.remove_many(zip(lost.values(), lost, strict=True))
+        entries.add_many(zip(gained.values(), gained, strict=True))
 
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """One row changed, appeared (`before` is None) or vanished (`after` is None)."""
@@ -336,10 +332,8 @@ class Index:
 
     def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
         """Remove existing rows. The caller must not change the collections afterwards."""
-        value_of, is_lazy = (
-            self.value_of,
-            not self.is_computed,
-        )  # A reader must not evaluate expressions for the commit.
+        value_of = self.value_of
+        is_lazy = not self.is_computed  # A reader must not evaluate expressions for the commit.
         self._note_many(lambda: zip(map(value_of, former), keys, strict=True), version, is_lazy=is_lazy)
         self._entries.remove_many(self.pairs(keys, former))
 
@@ -389,10 +383,20 @@ class PrimaryIndex(Index):
 
     def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
         """Remove existing rows."""
-        if isinstance(self._entries, GroupedEntries):
-            self._entries.remove_many(zip(keys, keys, strict=True))
+        self._remove_keys(self._entries, keys)
+
+    def change_entries(
+        self, entries: ColumnEntries | GroupedEntries, lost: Mapping[Key, Any], gained: Mapping[Key, Any]
+    ) -> None:
+        """Like `Index.change_entries`."""
+        self._remove_keys(entries, lost)
+        self._add_keys(entries, gained)
+
+    def _remove_keys(self, entries: ColumnEntries | GroupedEntries, keys: Collection[Key]) -> None:
+        if isinstance(entries, GroupedEntries):
+            entries.remove_many(zip(keys, keys, strict=True))
         else:
-            self._entries.ordered.remove_sorted(self.order.sorted_entries(keys))
+            entries.ordered.remove_sorted(self.order.sorted_entries(keys))
 
     def discard(self, rows: Mapping[Key, Row]) -> None:
         """Remove existing rows."""

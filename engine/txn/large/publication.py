@@ -17,8 +17,9 @@ if TYPE_CHECKING:
 
 MOST_UNSTAGED: Final = 10_000
 """A commit writes at most so many rows and index entries on disk under the commit lock."""
-_IN_MEMORY_PER_DISK: Final = 4
-"""So many of them in memory count as one."""
+_IN_MEMORY_PER_DISK: Final = 12
+_VALUES_PER_DISK: Final = 48
+"""For a table in memory, so many rows or entries, and so many logged values, count as one of them."""
 
 _COPIED_PER_WRITTEN: Final = 10
 """An altered table with spilled writes is copied. That is worth it for up to so many rows for each written one."""
@@ -29,9 +30,11 @@ def spill_for_commit(transaction: "Transaction") -> None:
     total = 0
     for store, overlay in transaction.by_table.items():
         if not overlay.is_spilled:
-            cost = len(overlay.writes) * store.row_cost // (1 if store.is_on_disk else _IN_MEMORY_PER_DISK)
+            cost = (rows := len(overlay.writes)) * store.row_cost
+            if not store.is_on_disk:
+                cost = cost // _IN_MEMORY_PER_DISK + rows * len(store.definition.columns) // _VALUES_PER_DISK
             total += cost
-            if total > MOST_UNSTAGED and _may_stage(transaction._database, store, len(overlay.writes)):
+            if total > MOST_UNSTAGED and _may_stage(transaction._database, store, rows):
                 run_cancellable(transaction, partial(spill_table, transaction, store))
                 total -= cost
 

@@ -49,7 +49,7 @@ def sessions(request, tmp_path, monkeypatch):
     if request.param == "rebuilt":
         monkeypatch.setattr(staged_rows, "MOST_IN_PLACE", 0)
     monkeypatch.setattr(staged_batch, "FEW_ROWS", 0)
-    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 20)
+    monkeypatch.setattr("exdbsql.engine.txn.large.publication.MOST_UNSTAGED", 50 if request.param == "disk" else 10)
     with closing(exdbsql.connect(tmp_path / "db")) as con, closing(exdbsql.connect(tmp_path / "db")) as other:
         con.autocommit = other.autocommit = True
         (engine := con.session.engine).is_debug = False
@@ -227,3 +227,16 @@ def test_a_table_moves_before_longer_rows_exceed_the_budget(tmp_path, monkeypatc
         monkeypatch.delattr(staged_batch, "apply_in_memory")
         run(con, f"{ddl} UPDATE t SET s = repeat('x', {length}); COMMIT")
         assert con.session.engine.table("t").is_on_disk
+
+
+@in_memory
+def test_a_dropped_index_that_a_plan_holds_refuses_no_row(sessions, commit):
+    con = sessions[0]
+    body = "BEGIN IF $1 < 0 THEN RAISE 'negative'; END IF; RETURN $1; END"
+    con.execute(f"CREATE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $${body}$$")
+    con.execute("CREATE INDEX gone ON p (f(n))")
+    held = con.session.engine.table("p").indexes["gone"]
+    con.execute("DROP INDEX gone")
+    assert held in con.session.engine.table("p").secondary_indexes()
+    commit("UPDATE p SET n = -1")
+    assert con.execute("SELECT sum(n) FROM p").fetchone() == (-120,)
