@@ -1,6 +1,6 @@
 """Code outside engine/mvcc uses no private attribute of its classes. The check reads text, so it covers generated source.
 
-The import contracts in pyproject.toml hide the modules of the stores.
+The import contracts in importlinter.toml hide the modules of the stores.
 """
 
 import re

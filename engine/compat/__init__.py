@@ -13,5 +13,5 @@ release reached: the same definitions, the same rows, or an error. This version 
 Nodes of level 2 log the result of DDL, and can be members beside this version. `level_2.gate` finds the definitions
 that they cannot use, and `level_2.clients` hides those from their clients. `level_3` finds those that need level 4.
 
-This package may import `schema` and all of `engine`. Only the modules that pyproject.toml lists may import it.
+This package may import `schema` and all of `engine`. Only the modules that importlinter.toml lists may import it.
 """
