@@ -6,7 +6,7 @@ They use only the storage interface (:mod:`exdbsql.engine.mvcc.tables.storage`).
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, filterfalse, islice
 from operator import countOf, itemgetter
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, Protocol
 
 from exdbsql.engine.mvcc.base.batches import FIRST_BATCH, batches_of
 from exdbsql.engine.mvcc.base.keys import AFTER, canonical
@@ -30,16 +30,21 @@ from exdbsql.schema.base.preemption import give_way, preempted
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 
-if TYPE_CHECKING:
-    from exdbsql.engine.txn.state import EngineState
-
-
 _POINTER_BYTES: Final = 8
 _LARGE_BUCKET: Final = 256
 _WRITES_PER_VALUE: Final = 200
 """An index lookup that regards own writes takes as long as a test of so many writes for deletions."""
 _INDEX_ROW_COST: Final = 6
 """A row from a multicolumn index costs about as much as this many rows of a table scan."""
+
+
+class ReadState(Protocol):
+    """What reads need of :class:`exdbsql.engine.txn.state.EngineState`."""
+
+    head: tuple[int, int]
+    memory_limit: int | None
+
+    def room_for_scans(self) -> int: ...
 
 
 class Reads(View):
@@ -52,7 +57,7 @@ class Reads(View):
 
     __slots__ = ("_database", "position")
 
-    _database: "EngineState"
+    _database: ReadState
     position: int
 
     def get(self, store: StoredTable, key: Key) -> Row | None:

@@ -149,6 +149,7 @@ class Transaction(Reads):
         changing: the tables whose triggers are firing.
     """
 
+    _database: "EngineState"
     locker: "RowLocker"
 
     # Most transactions never change these attributes, so creating one does not assign them.

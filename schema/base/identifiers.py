@@ -10,6 +10,7 @@ from contextvars import ContextVar
 from typing import Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import SEPARATOR, bare_name, schema_of, sibling_name, split_name
 from exdbsql.schema.errors import ProgrammingError
@@ -154,3 +155,10 @@ def _fitted(parts: list[str], room: int) -> list[str]:
         longer = max(range(len(fitted)), key=lambda i: len(fitted[i]))
         fitted[longer] = fitted[longer][:-1]
     return fitted
+
+
+@text_cache(1024)
+def split_identifiers(text: str, separator: str = ".") -> tuple[str, ...]:
+    """The identifiers in a string such as ``'app."Order"'``. Unquoted ones are folded, and long ones truncated."""
+    found = re.findall(rf'\s*(?:"((?:[^"]|"")*)"\s*|([^{separator}]*))[{separator}]', text + separator)
+    return tuple(truncate_name(quoted.replace('""', '"') or fold(plain.strip())) for quoted, plain in found)

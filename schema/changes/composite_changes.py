@@ -21,7 +21,8 @@ from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import DropColumn
 from exdbsql.schema.model.parts import value_of
-from exdbsql.schema.model.row_types import find_type, relation_of, row_type_name
+from exdbsql.schema.model.row_types import relation_of, row_type_name
+from exdbsql.schema.model.search_path import find_type
 from exdbsql.schema.model.stored_texts import texts_of
 from exdbsql.schema.model.table import Column, CommentKey, View
 from exdbsql.schema.types.composite_types import Attribute, Composite

@@ -7,7 +7,7 @@ from exdbsql.schema.changes.routine_drops import require_unused, without_uses
 from exdbsql.schema.changes.routine_uses import Use
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.expressions import referenced_types
-from exdbsql.schema.model.row_types import find_type
+from exdbsql.schema.model.search_path import find_type
 from exdbsql.schema.model.stored_texts import StoredText, texts_of
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.sql_types import SqlType

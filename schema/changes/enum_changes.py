@@ -27,7 +27,7 @@ from exdbsql.schema.model.ddl_statements import (
     RenameLabel,
     RenameType,
 )
-from exdbsql.schema.model.row_types import find_type
+from exdbsql.schema.model.search_path import find_type
 from exdbsql.schema.model.table import Column
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.enum_types import check_labels

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema.base.copies import replace
+from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import sibling_name, split_name
 from exdbsql.schema.changes.routine_renames import with_followed_names
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
@@ -11,7 +12,7 @@ from exdbsql.schema.model.access import language_key
 from exdbsql.schema.model.entry_wire import key_to_wire
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
 from exdbsql.schema.model.parts import Entry, value_of, with_entries
-from exdbsql.schema.model.references import with_moved_names
+from exdbsql.schema.model.references import references_in, replaced
 from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.row_types import relation_of, row_type_name
 from exdbsql.schema.model.search_path import STORED_PATH, Names
@@ -149,3 +150,14 @@ class _Move:
     def comment(self, key: CommentKey) -> CommentKey:
         name = self.name(key.name, "type" if key.name in self._renames["type"] else key.kind.lower())
         return replace(key, name=name, part=sibling_name(name, key.part) if key.kind == "CONSTRAINT" else key.part)
+
+
+def with_moved_names(text: str, names: Names, relations: Mapping[str, str], types: Mapping[str, str]) -> str:
+    """A stored expression or query after objects have got other stored names. `names` are those of its database."""
+    edits = {}
+    for one in (found for found in references_in(text) if found.kind != "routine"):
+        stored = names.relation(one.parts[-2:]) if one.kind == "qualifier" else names.referenced(one)
+        if new := (types if one.kind == "type" and stored in names.dictionary.types else relations).get(stored):
+            qualifier = ".".join(map(quote_name, split_name(new)[1:]))
+            edits[one.start, one.end] = qualifier if one.kind == "qualifier" else one.pointing_at(new)
+    return replaced(text, edits)

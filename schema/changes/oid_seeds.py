@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
-from exdbsql.schema.model.oids import Oids, SeedKey, relations_of, seed_term, sharing_oid
+from exdbsql.schema.model.delta import sharing_oid
+from exdbsql.schema.model.oids import Oids, SeedKey, relations_of, seed_term
 from exdbsql.schema.model.parts import changed_entries, parts_of
 from exdbsql.schema.types.domain_types import Domain
 

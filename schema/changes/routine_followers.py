@@ -100,7 +100,7 @@ def _after_drop(before: "Dictionary", made: "Dictionary", kind: str, name: str, 
         if part == "routines":
             by_type += [Use(one) for one in value if name in map(user_type_name, one.types)]
         for text in texts_of(part, value) if part in CODE_PARTS else ():
-            if any(one.stored(_names(before, text)) == name for one in code_references(text.text)):
+            if any(_names(before, text).referenced(one) == name for one in code_references(text.text)):
                 by_text.append(Use(text.owner))
     uses = [use for use in (*by_type, *by_text) if _applies(before, name, use.owner)]
     if not cascade:

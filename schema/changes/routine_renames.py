@@ -142,7 +142,7 @@ def with_followed_names(
         names = Names(before, STORED_PATH._replace(database=database_of(text)))
         edits = {}
         for reference in code_references(text.text):
-            if (new := renamed.get(old := reference.stored(names))) is not None:
+            if (new := renamed.get(old := names.referenced(reference))) is not None:
                 alias = _alias(text.text, reference.start, bare_name(old)) * (bare_name(old) != bare_name(new))
                 edits[reference.start, reference.end] = reference.pointing_at(new) + alias
         for one in references_in(text.text):

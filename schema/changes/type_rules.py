@@ -9,7 +9,8 @@ from exdbsql.schema.errors import ConflictError, NotSupportedError, ProgrammingE
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.queries import types_in_query
 from exdbsql.schema.model.relation_names import TakenNames
-from exdbsql.schema.model.row_types import find_type, relation_of
+from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.model.search_path import find_type
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.table_rules import MAX_COLUMNS, index_expressions
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS

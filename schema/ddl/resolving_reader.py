@@ -257,7 +257,7 @@ class ResolvingReader(TokenReader):
                     return
                 self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[-1])}"
                 return
-            stored = reference.stored(names)
+            stored = names.referenced(reference)
             system = stored_system_relation(stored)
             is_catalog = reference.kind != "type" and len(parts) == 1 and (system or parts[0].startswith("pg_"))
             if is_catalog and not names.is_relation(stored):
@@ -268,7 +268,7 @@ class ResolvingReader(TokenReader):
             if reference.kind == "type" and stored not in names.dictionary.all_types:
                 if (folder := unreserved_folder(parts[-1])) is not None:
                     raise invisible_type(parts, folder)
-                if reference.stored(Names(names.dictionary, STORED_PATH)) in names.dictionary.types:
+                if Names(names.dictionary, STORED_PATH).referenced(reference) in names.dictionary.types:
                     raise ProgrammingError(f'type "{parts[-1]}" does not exist', sqlstate=UNDEFINED_OBJECT)
                 return
         if stored != parts[-1] or len(parts) > 2 or reference.suffix is not None:

@@ -17,7 +17,7 @@ from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.entry_wire import key_from_wire, key_to_wire, value_from_wire, value_to_wire
 from exdbsql.schema.model.lookups import Term
-from exdbsql.schema.model.oids import relations_of, sharing_oid
+from exdbsql.schema.model.oids import relations_of
 from exdbsql.schema.model.parts import Entry, changed_entries, parts_of, with_entries
 from exdbsql.schema.model.preconditions import NUMBERED_PARTS, Preconditions, preconditions_of
 from exdbsql.schema.model.wire import type_from_wire, type_to_wire
@@ -187,3 +187,14 @@ def delta_from_wire(packed: Any) -> Delta:
         )
     except (KeyError, IndexError, TypeError, ValueError, ProgrammingError) as problem:
         raise ProtocolError(f"malformed change of definitions: {problem}") from problem
+
+
+def sharing_oid(dictionary: Dictionary, name: str) -> str | None:
+    """Another relation that has the OID of this one."""
+    oid_of = dictionary.oid_of
+    oid = oid_of.relation(name)
+    for part, key in dictionary.structure.entries.get(("oid", oid), ()):
+        for other in [key.name] if part == "oids" else relations_of(part, key, getattr(dictionary, part)[key]):
+            if other != name and oid_of.relation(other) == oid:
+                return other
+    return None

@@ -6,10 +6,14 @@ IDs are never reused: a table that is dropped and created again has a new ID.
 
 Versions share the storage of their unchanged entries, and two lookups find entries by what they depend on. A change
 therefore costs in proportion to the objects that it touches, provided that it iterates over no part.
+
+The public members `with_ddl`, `all_types` and `to_sql` delegate to modules that import this one, so they import those
+when they are called. Write any further operation on a dictionary as a function in its own module.
 """
 
 import hashlib
 from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -19,7 +23,6 @@ from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.overrides import active_overrides
 from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap, persistent
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, without_prefixes
-from exdbsql.schema.changes.apply import apply_ddl
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
 from exdbsql.schema.model.access import INITIAL_ACCESS, Access, access_from_wire, access_to_wire
 from exdbsql.schema.model.ddl_statements import (
@@ -35,12 +38,9 @@ from exdbsql.schema.model.oids import Oids, SeedKey
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS, described_entry
 from exdbsql.schema.model.parts import Entry, changed_entries, changed_optional_entries, parts_of
 from exdbsql.schema.model.policies import RowSecurity
-from exdbsql.schema.model.relation_names import RelationNames
 from exdbsql.schema.model.routine_wire import definitions_to_wire, routines_from_wire, triggers_from_wire
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.schema_objects import Collation, ExtendedStatistics
-from exdbsql.schema.model.script import dictionary_sql
-from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import (
     CommentKey,
     ForeignKey,
@@ -179,6 +179,8 @@ class Dictionary:
 
         Raises ProgrammingError: 42P07, 42P01, 42704, 42701, 42703, 42710, 42P16, 54011, 2BP01.
         """
+        from exdbsql.schema.changes.apply import apply_ddl
+
         preview = self._preview
         if preview is not None and preview[0] is stmt and active_overrides() is None:
             object.__setattr__(self, "_preview", None)  # Otherwise each dictionary would keep all later ones in memory.
@@ -202,6 +204,8 @@ class Dictionary:
     @property
     def all_types(self) -> Mapping[str, SqlType]:
         """The types and the row types, for parsing text that has stored names."""
+        from exdbsql.schema.model.search_path import STORED_PATH, Names
+
         return Names(self, STORED_PATH).types
 
     @property
@@ -277,6 +281,8 @@ class Dictionary:
 
     def to_sql(self) -> str:
         """Canonical DDL that recreates the definitions, in dependency order."""
+        from exdbsql.schema.model.script import dictionary_sql
+
         return "\n\n".join(dictionary_sql(self))
 
     def digest(self) -> str:
@@ -310,7 +316,7 @@ class Dictionary:
         """The names of a table's constraints, including its EXCLUDE constraints."""
         return (*table.constraint_names, *self.exclusions_of(table.name))
 
-    def relation_names(self) -> RelationNames:
+    def relation_names(self) -> "RelationNames":
         """The names of all tables, indexes, keys, sequences and views. They share one namespace."""
         return RelationNames(self)
 
@@ -465,3 +471,30 @@ def _with_references(dictionary: Dictionary, packed: Any) -> Dictionary:
     parts = ("types", "tables", "indexes", "views", *_CODE, *OPTIONAL_PARTS)
     references: dict[Entry, tuple[Term, ...]] = {(part, key): () for part in parts for key in getattr(dictionary, part)}
     return dictionary.indexed(references | {(part, key): tuple(map(tuple, terms)) for part, key, terms in packed})
+
+
+class RelationNames(AbstractSet[str]):
+    """The names of a dictionary's relations. A test for membership takes constant time."""
+
+    __slots__ = ("_dictionary",)
+
+    def __init__(self, dictionary: Dictionary) -> None:
+        self._dictionary = dictionary
+
+    def __contains__(self, name: Any) -> bool:
+        known = self._dictionary
+        if name in known.tables or name in known.indexes or name in known.sequences or name in known.views:
+            return True
+        return known.table_of_key(name) is not None
+
+    def __iter__(self) -> Iterator[str]:
+        known = self._dictionary
+        keys = (key.name for table in known.tables.values() for key in table.unique_keys)
+        return iter(dict.fromkeys((*known.tables, *known.indexes, *known.sequences, *known.views, *keys)))
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+    @classmethod
+    def _from_iterable(cls, names: Iterable[Any]) -> set[Any]:
+        return set(names)

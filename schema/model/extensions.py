@@ -5,18 +5,14 @@ path nor on the extension's schema, and no object of a user can take it over.
 """
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.manifests import Manifest, extensions, listing
 from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.base.tokens import TokenKind, tokenize
+from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.model.canonical import canonical_tokens
-from exdbsql.schema.types.type_names import unreserved_folder
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.search_path import Names
 
 
 class Extension(NamedTuple):
@@ -74,15 +70,3 @@ def is_member_call(text: str) -> bool:
     """Whether a stored expression begins with the call of a function that only an extension has."""
     schema, _, name = text.partition("(")[0].partition(".")
     return schema == "pg_catalog" and bool(providers(name))
-
-
-def with_shown_members(text: str, names: "Names") -> str:
-    """Stored text in which the types and functions of folders are named as the session would name them."""
-    tokens = tokenize(text) if "pg_catalog." in text else []
-    for at in reversed(range(len(tokens) - 2)):
-        schema, dot, name = tokens[at : at + 3]
-        if schema.is_word("pg_catalog") and dot.is_symbol(".") and name.kind is not TokenKind.STRING:
-            installed = (one for one in providers(name.value) if one.name in names.extensions)
-            if (folder := unreserved_folder(name.value) or next(installed, None)) is not None:
-                text = text[: schema.start] + names.qualifier(folder, name.value) + text[name.start :]
-    return text

@@ -6,7 +6,7 @@ object had at its creation. The OIDs of members, such as constraints, also depen
 """
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple
 from zlib import crc32
 
 from exdbsql.schema.base.stored_names import bare_name
@@ -21,9 +21,6 @@ from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.standard_domains import STANDARD_DOMAIN_OIDS
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 FIRST_USER_OID: Final = 16384
 NAMESPACES: Final = {"pg_catalog": 11, "public": 2200, "information_schema": 13000, "pg_temp": 13001}
@@ -140,14 +137,3 @@ def relations_of(part: str, key: Any, value: Any) -> list[str]:
 def seed_term(key: SeedKey, seed: str) -> tuple[str, int]:
     """The term by which `Dictionary.structure` finds a seed. It finds a relation by the term of its name too."""
     return "oid", derived_oid(key.kind, seed)
-
-
-def sharing_oid(dictionary: "Dictionary", name: str) -> str | None:
-    """Another relation that has the OID of this one."""
-    oid_of = dictionary.oid_of
-    oid = oid_of.relation(name)
-    for part, key in dictionary.structure.entries.get(("oid", oid), ()):
-        for other in [key.name] if part == "oids" else relations_of(part, key, getattr(dictionary, part)[key]):
-            if other != name and oid_of.relation(other) == oid:
-                return other
-    return None

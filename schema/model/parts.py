@@ -3,14 +3,12 @@
 from collections.abc import Iterator, Mapping
 from itertools import compress
 from operator import attrgetter, is_not
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, Protocol
 
 from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap
+from exdbsql.schema.model.access import Access
 from exdbsql.schema.model.optional_parts import OPTIONAL_PARTS
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 Part = PersistentMap[Any, Any] | frozenset[Any]
 """A set stands for a map whose values are all True."""
@@ -28,13 +26,20 @@ NO_PARTS: Final[tuple[Part, ...]] = (EMPTY_MAP,) * len(PARTS)
 _PARTS_OF: Final = attrgetter(*DEFINITION_PARTS, *(f"access.{part}" for part in ACCESS_PARTS))
 
 
-def parts_of(dictionary: "Dictionary") -> tuple[Part, ...]:
+class HasParts(Protocol):
+    """A dictionary. Each of `DEFINITION_PARTS` is an attribute too."""
+
+    @property
+    def access(self) -> Access: ...
+
+
+def parts_of(dictionary: HasParts) -> tuple[Part, ...]:
     """The parts in the order of `PARTS`."""
     parts: tuple[Part, ...] = _PARTS_OF(dictionary)
     return parts
 
 
-def value_of(dictionary: "Dictionary", part: str, key: Any) -> Any:
+def value_of(dictionary: HasParts, part: str, key: Any) -> Any:
     """The value of an entry, or None if it is absent."""
     return _value(getattr(dictionary.access if part in ACCESS_PARTS else dictionary, part), key)
 
@@ -43,7 +48,7 @@ def _value(part: Part, key: Any) -> Any:
     return (key in part or None) if isinstance(part, frozenset) else part.get(key)
 
 
-def with_entries(dictionary: "Dictionary", values: Mapping[Entry, Any]) -> dict[str, Any]:
+def with_entries(dictionary: HasParts, values: Mapping[Entry, Any]) -> dict[str, Any]:
     """The fields of a dictionary in which entries have new values. The value None removes an entry."""
     by_part: dict[str, dict[Any, Any]] = {}
     for (part, key), value in values.items():
@@ -71,7 +76,7 @@ def changed_entries(before: tuple[Part, ...], after: tuple[Part, ...]) -> Iterat
             yield name, key, _value(old, key), _value(new, key)
 
 
-def changed_optional_entries(before: "Dictionary", after: "Dictionary") -> list[Entry]:
+def changed_optional_entries(before: HasParts, after: HasParts) -> list[Entry]:
     """The entries of optional parts whose values differ."""
     pairs = ((part, getattr(before, part), getattr(after, part)) for part in OPTIONAL_PARTS)
     return sorted(

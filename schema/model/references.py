@@ -5,18 +5,15 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import quote_name, quote_text
-from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, bare_name, split_name
+from exdbsql.schema.base.identifiers import quote_name, quote_text, split_identifiers
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, SYSTEM_SCHEMAS, bare_name
 from exdbsql.schema.base.tokens import Token, TokenKind, scan
-from exdbsql.schema.model.collate_clauses import with_clauses
-from exdbsql.schema.model.extensions import providers, with_shown_members
 from exdbsql.schema.model.queries import table_nodes
-from exdbsql.schema.model.search_path import STORED_PATH, Names, shown_operator, split_identifiers
-from exdbsql.schema.model.stored_calls import Call, calls_in, trees
+from exdbsql.schema.model.stored_calls import trees
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.types.identifier_types import OID_ALIASES
-from exdbsql.schema.types.type_names import is_built_in, names_folder_type
+from exdbsql.schema.types.type_names import is_built_in
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.array_text import parse_array
 from exdbsql.schema.values.object_names import is_oid_text
@@ -53,10 +50,6 @@ class Reference(NamedTuple):
     start: int
     end: int
     suffix: str | None = None
-
-    def stored(self, names: Names) -> str:
-        """The stored name of the relation or type."""
-        return names.type_or_relation(self.parts) if self.kind == "type" else names.relation(self.parts)
 
     def spelled(self, name: str) -> str:
         """The text that replaces this reference with `name`, which is SQL text."""
@@ -208,45 +201,6 @@ def _spelled_name(reference: Reference) -> str:
     return ".".join(parts[1:] if len(parts) > 1 and parts[0] == PUBLIC_SCHEMA else parts)
 
 
-def shown_text(text: str, names: Names) -> str:
-    """A stored expression or query as the session would write it."""
-    known = names.dictionary
-    stored_names = Names(known, STORED_PATH)
-
-    def shown(reference: Reference) -> str | None:
-        if reference.kind in ("qualifier", "routine") or (
-            reference.kind == "type" and reference.parts[:-1] == ("pg_catalog",)
-        ):
-            return None
-        stored = reference.stored(stored_names)
-        exists = (reference.kind == "type" and stored in known.types) or names.is_relation(stored)
-        return names.shown(stored) if exists else None
-
-    text = _with_qualified_members(with_clauses(text, names.shown_collation), stored_names, names.path.database)
-    text = replaced(
-        text, {(one.start, one.end): one.spelled(new) for one in references_in(text) if (new := shown(one))}
-    )
-    calls = ((call, call.stored(names.path.database)) for call in (calls_in(text) if known.routines else ()))
-    routines = {
-        (call.start, call.end): f"OPERATOR({shown_operator(stored)})"
-        if call.is_operator
-        else names.shown_routine(stored, qualified=len(call.parts) > 1)
-        for call, stored in calls
-        if stored in known.routines
-    }
-    return with_shown_members(replaced(text, routines), names)
-
-
-def _with_qualified_members(text: str, names: Names, database: str) -> str:
-    """A schema file names the members of folders as its author wrote them. This gives them their stored spelling."""
-    types = (one for one in references_in(text) if one.kind == "type" and one.suffix is None)
-    found: list[Reference | Call] = [one for one in types if names_folder_type(one.parts, names.types)]
-    for call in calls_in(text) if names.extensions else ():
-        if providers(call.parts[-1]) and call.stored(database) not in names.dictionary.routines:
-            found.append(call)
-    return replaced(text, {(one.start, one.end): f"pg_catalog.{quote_name(one.parts[-1])}" for one in found})
-
-
 def with_renamed_string(text: str, name: str, new_name: str) -> str:
     """A stored text in which the string constants that name a relation follow its new stored name."""
     found = (one for one in code_references(text) if one.kind == "string" and _spelled_name(one) == name)
@@ -272,14 +226,3 @@ def _has_name_of_type(target: nodes.Target, name: str) -> bool:
     while isinstance(value, nodes.Cast):
         value = value.operand
     return isinstance(value, (nodes.String, nodes.Number, nodes.Null, nodes.Operator, nodes.Prefix))
-
-
-def with_moved_names(text: str, names: Names, relations: Mapping[str, str], types: Mapping[str, str]) -> str:
-    """A stored expression or query after objects have got other stored names. `names` are those of its database."""
-    edits = {}
-    for one in (found for found in references_in(text) if found.kind != "routine"):
-        stored = names.relation(one.parts[-2:]) if one.kind == "qualifier" else one.stored(names)
-        if new := (types if one.kind == "type" and stored in names.dictionary.types else relations).get(stored):
-            qualifier = ".".join(map(quote_name, split_name(new)[1:]))
-            edits[one.start, one.end] = qualifier if one.kind == "qualifier" else one.pointing_at(new)
-    return replaced(text, edits)

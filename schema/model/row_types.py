@@ -1,7 +1,6 @@
 """The row types of tables and views. They are derived from the definitions and are not entries of the dictionary."""
 
 from functools import cache, lru_cache
-from typing import TYPE_CHECKING
 
 from exdbsql.schema.base.manifests import listing
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, split_name, stored_name
@@ -13,12 +12,7 @@ from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.types.composite_types import Attribute, Composite, composite_type
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.registry import TYPES
-from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.types.standard_domains import standard_domain
 from exdbsql.schema.types.type_names import is_built_in
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def row_type_name(relation: str) -> str:
@@ -62,16 +56,3 @@ def system_table(stored: str) -> Table | None:
     if found is None:
         return None
     return Table(found.oid, stored_name("", found.schema, found.name), TableKind.LOCAL, system_columns(found))
-
-
-def find_type(dictionary: "Dictionary", name: str) -> SqlType | None:
-    """The user-defined type or row type with a stored name.
-
-    The row type of a view has no fields here, because only the binder knows them.
-    """
-    if (made := dictionary.types.get(name) or standard_domain((name,))) is not None:
-        return made
-    relation = relation_of(name)
-    if (table := dictionary.tables.get(relation) or system_table(relation)) is not None:
-        return row_type(table)
-    return composite_type(row_type_name(relation), (), "view") if relation in dictionary.views else None

@@ -4,11 +4,11 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextvars import ContextVar
 from functools import cached_property
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.caches import text_cache
-from exdbsql.schema.base.identifiers import fold, quote_name, quote_text, truncate_name
+from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.identifiers import split_identifiers as split_identifiers  # noqa: PLC0414
 from exdbsql.schema.base.manifests import Manifest
 from exdbsql.schema.base.stored_names import (
     PUBLIC_SCHEMA,
@@ -22,20 +22,22 @@ from exdbsql.schema.base.stored_names import (
     stored_schema,
     temporary_name,
 )
+from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.catalogs.declarations import (
     SystemRelation,
     find_system_relation,
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey, schema_key
-from exdbsql.schema.model.extensions import with_shown_members
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.extensions import providers
+from exdbsql.schema.model.references import Reference
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.row_types import find_type, relation_of
+from exdbsql.schema.model.row_types import relation_of, row_type, row_type_name, system_table
+from exdbsql.schema.types.composite_types import composite_type
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.standard_domains import standard_domain
 from exdbsql.schema.types.type_names import TypeScope, unreserved_folder
-
-if TYPE_CHECKING:
-    from exdbsql.schema.model.dictionary import Dictionary
 
 _QUOTED_STORED: Final = re.compile("""'"(\x01(?:[^"]|"")*)"'|(?:public\\.)?"(\x01(?:[^"]|"")*)\"""")
 """A stored name inside a string, as nextval takes it, or as an identifier."""
@@ -89,13 +91,6 @@ def note_call(start: int, routine: Routine) -> None:
         found[start] = routine
 
 
-@text_cache(1024)
-def split_identifiers(text: str, separator: str = ".") -> tuple[str, ...]:
-    """The identifiers in a string such as ``'app."Order"'``. Unquoted ones are folded, and long ones truncated."""
-    found = re.findall(rf'\s*(?:"((?:[^"]|"")*)"\s*|([^{separator}]*))[{separator}]', text + separator)
-    return tuple(truncate_name(quoted.replace('""', '"') or fold(plain.strip())) for quoted, plain in found)
-
-
 def shown_operator(stored: str) -> str:
     """``schema.symbol``. Without its schema, an operator would have another precedence."""
     _, schema, symbol = split_name(stored)
@@ -110,7 +105,7 @@ def missing_schema(name: str) -> ProgrammingError:
 class Names:
     """The names of one dictionary under one search path."""
 
-    def __init__(self, dictionary: "Dictionary", path: SearchPath = DEFAULT_PATH) -> None:
+    def __init__(self, dictionary: Dictionary, path: SearchPath = DEFAULT_PATH) -> None:
         self.dictionary = dictionary
         self.path = path
 
@@ -248,6 +243,10 @@ class Names:
             return name in known.types or name in known.tables or name in known.views
 
         return self._or_system(parts, self._resolve(parts, exists), exists)
+
+    def referenced(self, reference: Reference) -> str:
+        """The stored name of the relation or type that a text names."""
+        return (self.type_or_relation if reference.kind == "type" else self.relation)(reference.parts)
 
     def routines(self, parts: Sequence[str]) -> list[Routine]:
         """The routines that ``[[database.]schema.]name`` may mean, in the order of the path.
@@ -414,3 +413,28 @@ class _VisibleTypes(TypeScope):
 
     def __len__(self) -> int:
         return sum(1 for _ in self)
+
+
+def with_shown_members(text: str, names: Names) -> str:
+    """Stored text in which the types and functions of folders are named as the session would name them."""
+    tokens = tokenize(text) if "pg_catalog." in text else []
+    for at in reversed(range(len(tokens) - 2)):
+        schema, dot, name = tokens[at : at + 3]
+        if schema.is_word("pg_catalog") and dot.is_symbol(".") and name.kind is not TokenKind.STRING:
+            installed = (one for one in providers(name.value) if one.name in names.extensions)
+            if (folder := unreserved_folder(name.value) or next(installed, None)) is not None:
+                text = text[: schema.start] + names.qualifier(folder, name.value) + text[name.start :]
+    return text
+
+
+def find_type(dictionary: Dictionary, name: str) -> SqlType | None:
+    """The user-defined type or row type with a stored name.
+
+    The row type of a view has no fields here, because only the binder knows them.
+    """
+    if (made := dictionary.types.get(name) or standard_domain((name,))) is not None:
+        return made
+    relation = relation_of(name)
+    if (table := dictionary.tables.get(relation) or system_table(relation)) is not None:
+        return row_type(table)
+    return composite_type(row_type_name(relation), (), "view") if relation in dictionary.views else None

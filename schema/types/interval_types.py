@@ -9,10 +9,10 @@ from typing import Any
 
 from exdbsql.schema.types.datetime_types import MAX_SECOND_DIGITS
 from exdbsql.schema.values.conversion import Conversions, mismatch
-from exdbsql.schema.values.interval import Interval
+from exdbsql.schema.values.interval import Interval, format_interval
 from exdbsql.schema.values.interval_arithmetic import time_to_interval
 from exdbsql.schema.values.interval_fields import cut_to_fields, parse_restricted
-from exdbsql.schema.values.interval_text import format_interval, parse_interval
+from exdbsql.schema.values.interval_text import parse_interval
 
 
 def interval_conversions(precision: int | None, fields: str | None) -> Conversions:

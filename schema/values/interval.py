@@ -17,6 +17,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.values import date_style
 
 MONTHS_PER_YEAR: Final = 12
 DAYS_PER_MONTH: Final = 30
@@ -129,8 +130,6 @@ class Interval:
 
     def __str__(self) -> str:
         """PostgreSQL's text, e.g. ``1 year 2 mons -3 days +04:05:06.789``."""
-        from exdbsql.schema.values.interval_text import format_interval  # the text of intervals needs this class
-
         return format_interval(self)
 
 
@@ -170,3 +169,41 @@ def _cascaded(months: float, days: float, microseconds: float) -> Interval:
 
 def _to_microsecond(seconds: float) -> float:
     return round(seconds * MICROSECONDS_PER_SECOND) / MICROSECONDS_PER_SECOND
+
+
+def _format_iso(interval: Interval) -> str:
+    years, months = divmod(abs(interval.months), MONTHS_PER_YEAR)
+    minutes, microseconds = divmod(abs(interval.microseconds), 60_000_000)
+    seconds = f"{microseconds / 1_000_000:f}".rstrip("0").rstrip(".") if microseconds else 0
+
+    def fields(total: int, **amounts: int | str) -> str:
+        return "".join(f"{'-' if total < 0 else ''}{amount}{unit}" for unit, amount in amounts.items() if amount)
+
+    days = fields(interval.months, Y=years, M=months) + fields(interval.days, D=abs(interval.days))
+    clock = fields(interval.microseconds, H=minutes // 60, M=minutes % 60, S=seconds)
+    return f"P{days}" if days and not clock else f"P{days}T{clock or '0S'}"
+
+
+def format_interval(interval: Interval) -> str:
+    """PostgreSQL's output in the IntervalStyle in force, by default ``1 year 2 mons -3 days +04:05:06.789``."""
+    if date_style.current.get().iso_intervals:
+        return _format_iso(interval)
+    years = abs(interval.months) // MONTHS_PER_YEAR * (-1 if interval.months < 0 else 1)
+    parts: list[str] = []
+    after_negative = False
+    for number, name in ((years, "year"), (interval.months - years * MONTHS_PER_YEAR, "mon"), (interval.days, "day")):
+        if number:
+            sign = "+" if after_negative and number > 0 else ""
+            parts.append(f"{sign}{number} {name}{'' if number == 1 else 's'}")
+            after_negative = number < 0
+    if interval.microseconds or not parts:
+        sign = "-" if interval.microseconds < 0 else "+" if after_negative else ""
+        parts.append(sign + _format_time(abs(interval.microseconds)))
+    return " ".join(parts)
+
+
+def _format_time(microseconds: int) -> str:
+    seconds, fraction = divmod(microseconds, MICROSECONDS_PER_SECOND)
+    minutes, second = divmod(seconds, 60)
+    text = f"{minutes // 60:02d}:{minutes % 60:02d}:{second:02d}"
+    return text + f".{fraction:06d}".rstrip("0") if fraction else text

@@ -250,7 +250,7 @@ def _of_texts(source: CatalogSource) -> _Edges:
                 own = _holder(source, text)
                 yield from _calls(source, own, chain(*called(known, text, known.routines).values()))
                 for reference in code_references(text.text):
-                    if (stored := reference.stored(stored_names)) in known.types:
+                    if (stored := stored_names.referenced(reference)) in known.types:
                         yield from _types(own, source.oid_of.type(known.types[stored]))
                     elif part in ("routines", "triggers") and stored_names.is_relation(stored):
                         for number in _named_columns(source, text, stored) or [0]:

@@ -32,8 +32,8 @@ from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.ddl_statements import CreateView
 from exdbsql.schema.model.printer import storage_clause
 from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.references import shown_text
 from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.shown_text import shown_text
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.collations import collate_sql
 from exdbsql.schema.types.sql_types import SqlType

@@ -25,10 +25,10 @@ from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.references import shown_text
 from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.row_types import system_columns
 from exdbsql.schema.model.search_path import Names, SearchPath
+from exdbsql.schema.model.shown_text import shown_text
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
