@@ -7,6 +7,7 @@ from exdbsql.schema.base.copies import replace
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.changes import routine_changes, trigger_changes
 from exdbsql.schema.changes.alter_changes import alter_table
+from exdbsql.schema.changes.body_followers import with_resolved_bodies
 from exdbsql.schema.changes.collation_changes import with_key_rules
 from exdbsql.schema.changes.composite_changes import with_current_types
 from exdbsql.schema.changes.domain_expressions import require_only_enums, without_domain_uses
@@ -141,7 +142,7 @@ def _applied(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     made = with_materialized_views(_CHANGES[type(stmt)], dictionary, stmt)
     if made is dictionary:
         return made
-    made = without_dangling_defaults(dictionary, made, stmt)
+    made = with_resolved_bodies(dictionary, without_dangling_defaults(dictionary, made, stmt), stmt)
     made = with_owners(dictionary, with_followers(dictionary, with_current_types(dictionary, made, stmt), stmt), stmt)
     made = with_followed_partitions(dictionary, made, stmt)
     made = with_key_rules(dictionary, with_current_statistics(dictionary, made, stmt))

@@ -37,6 +37,16 @@ class RelationChange:
 
 
 @lazy_dataclass(frozen=True)
+class ColumnChange:
+    """What a statement does to the columns of one table or view."""
+
+    relation: str
+    new_names: set[str]
+    is_rename: bool = False
+    drops: bool = False
+
+
+@lazy_dataclass(frozen=True)
 class Renames:
     """Simultaneous changes, by former name. The new name of a dropped column is empty."""
 
@@ -67,6 +77,7 @@ class ViewResolver:
     is_member: Callable[[Manifest, str, Sequence[str] | None], bool]
     qualified_statement: Callable[[str, Routine | None, "Names"], str]
     named_routine: Callable[[str, "Names"], Routine]
+    resolved_body: Callable[[StoredText, "Dictionary", ColumnChange], str] = field(kw_only=True)
     partition_key_types: Callable[["Dictionary", Table], list[SqlType]] = field(kw_only=True)
     check_partition_key: Callable[["Dictionary", Table], None] = field(kw_only=True)
 

@@ -53,15 +53,16 @@ def called_routines(bind: BindStatement, stored: StoredText, dictionary: Diction
     """The routine of each call in a text, by the call's offset. Raises the errors of binding."""
     return {
         offset + node.start: context.called[node]
-        for offset, tree, context in in_utc(lambda: list(_bound(bind, stored, dictionary)))
+        for offset, tree, context in in_utc(lambda: list(bound_statements(bind, stored, dictionary)))
         for node in walk(tree)
         if node in context.called
     }
 
 
-def _bound(
+def bound_statements(
     bind: BindStatement, stored: StoredText, dictionary: Dictionary
 ) -> Iterator[tuple[int, syntax.Node, StatementContext]]:
+    """Bind each statement or the expression of a text. Yield its offset, its tree and its context."""
     text, place, owner, member = stored
     if place in ("query", "body"):
         prefix = _SELECT * (place == "body" and owner.body_form == "return")

@@ -29,7 +29,7 @@ from exdbsql.schema.syntax.parse import Placeholders, parse_query
 from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.values.session_zone import in_utc
 
-_Edits = dict[tuple[int, int], str]
+Edits = dict[tuple[int, int], str]
 
 
 class _BoundQuery:
@@ -76,13 +76,21 @@ def _dotted(*parts: str) -> str:
 def resolved_query(query: str, dictionary: Dictionary) -> str:
     """The query in its resolved form."""
     bound = _bound(query, _stored(dictionary))
-    edits: _Edits = {}
+    edits: Edits = {}
     for node, one in bound.log.columns.items():
         is_value = one.source is not None and one.source.is_scalar and len(node.parts) == 1
         if one.qualifier and not is_value:
             edits[node.start, node.end] = _dotted(*one.qualifier, one.name)
-    for target in find_all(bound.tree, syntax.Target):
-        columns = bound.log.stars.get(target.value, ())
+    edits |= expansions(query, bound.tree, bound.log)
+    text = canonical_text(replaced(query, edits))
+    return _with_listed_fields(_bound(text, _stored(dictionary))) if bound.log.fields else text
+
+
+def expansions(query: str, tree: syntax.Node, log: NameLog) -> Edits:
+    """The edits that list the columns of each ``*`` and each natural join."""
+    edits: Edits = {}
+    for target in find_all(tree, syntax.Target):
+        columns = log.stars.get(target.value, ())
         names = [one.name for one in columns]
         if not columns or any(not one.qualifier and names.count(one.name) > 1 for one in columns):
             continue
@@ -91,23 +99,22 @@ def resolved_query(query: str, dictionary: Dictionary) -> str:
             edits[target.start, target.end] = listed
         elif (keyword := next(scan(query, target.start))).is_word("table"):
             edits[keyword.start, keyword.end] = f"SELECT {listed} FROM"
-    for star in (field for row in find_all(bound.tree, syntax.Row) for field in row.fields):
-        columns = bound.log.stars.get(star, ())
+    for star in (field for row in find_all(tree, syntax.Row) for field in row.fields):
+        columns = log.stars.get(star, ())
         if isinstance(star, syntax.Star) and columns and all(one.qualifier for one in columns):
             edits[star.start, star.end] = ", ".join(_dotted(*one.qualifier, one.name) for one in columns)
-    for join, common in bound.log.joins.items():
+    for join, common in log.joins.items():
         if join.is_natural:
             edits[join.start, join.start + len("natural")] = ""
             edits[join.end, join.end] = edits.get((join.end, join.end), "") + (
                 f" USING ({quote_names(common)})" if common else " ON true"
             )
-    text = canonical_text(replaced(query, edits))
-    return _with_listed_fields(_bound(text, _stored(dictionary))) if bound.log.fields else text
+    return edits
 
 
 def _with_listed_fields(bound: _BoundQuery) -> str:
     """The query with the fields in place of each ``(value).*``, because ALTER TYPE may add or drop some."""
-    edits: _Edits = {}
+    edits: Edits = {}
     for target in find_all(bound.tree, syntax.Target):
         written = bound.text[target.start : target.value_end]
         is_nested = any(start <= target.start < end for start, end in edits)
@@ -177,7 +184,7 @@ class _Adapter:
         """The old position of each new column, or None if it was added."""
         self._mentioned = mentioned_names(bound.text)
         self._unqualified = _unqualified_names(bound)
-        self._edits: _Edits = {}
+        self._edits: Edits = {}
 
     def loses_column(self) -> bool:
         """Whether the change drops a column that the query uses."""
@@ -187,7 +194,7 @@ class _Adapter:
         """Whether the adapted query uses the same columns in the same places."""
         return [self._origins[i] for i in adapted.used(self._change.new_name)] == self._bound.used(self._change.name)
 
-    def edits(self) -> _Edits:
+    def edits(self) -> Edits:
         """The replacements, by span."""
         for node, (name, source) in self._bound.log.relations.items():
             if name == self._change.name:

@@ -1,9 +1,9 @@
-"""A record of what the names in a query refer to. The binder fills it only for a view that is being resolved."""
+"""A record of what the names in a query refer to. The binder fills it only for a definition."""
 
 from __future__ import annotations
 
 from dataclasses import field
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax import nodes as syntax
@@ -41,6 +41,10 @@ class NameLog:
     relations: dict[syntax.TableRef, tuple[str, Source]] = field(default_factory=dict)
     labels: dict[syntax.Target, str] = field(default_factory=dict)
     merged: list[Referent] = field(default_factory=list)
+    arguments: dict[syntax.Node, tuple[Any, Sequence[str]]] = field(default_factory=dict)
+    """For each name of a routine's argument, its position and the field that the name selects."""
+    inserted: dict[syntax.Node, int] = field(default_factory=dict)
+    """The width of each row or query that is inserted without a list of columns."""
 
 
 def referent(scope: Scope, column: Visible) -> Referent:

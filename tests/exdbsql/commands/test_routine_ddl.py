@@ -216,3 +216,11 @@ def test_line_endings_of_a_start_up_schema_do_not_change_a_body(tmp_path):
 def test_extra_errors_are_refused(statement):
     with closing(exdbsql.connect()) as con:
         assert run(con, statement) == "0A000"
+
+
+def test_a_body_that_returns_the_rows_of_a_table_follows_its_columns():
+    with closing(exdbsql.connect()) as connection:
+        connection.execute("CREATE TABLE t AS SELECT 1 AS a")
+        connection.execute("CREATE FUNCTION f() RETURNS SETOF t BEGIN ATOMIC SELECT * FROM t; END")
+        connection.execute("ALTER TABLE t ADD b int DEFAULT 2")
+        assert connection.execute("SELECT * FROM f()").fetchall() == [(1, 2)]

@@ -97,6 +97,8 @@ class InsertedRows:
         """The new row. `node` is the source of the values."""
         self._check_count(node, len(values))
         context, table = self._binder.context, self._table
+        if context.name_log is not None and not self._columns:
+            context.name_log.inserted[node] = len(values)
         new = self.defaults()
         for position in (p for p, column in zip(self.positions, self._columns, strict=False) if column.path):
             new[position] = null(table.columns[position].type)

@@ -46,6 +46,8 @@ def column_or_variable(scope: Scope, node: syntax.ColumnRef | syntax.Star, bind_
     if not exists:
         message = f'record "{node.parts[count - 1]}" has no field "{node.parts[-1]}"'
         raise context.error(node, message, sqlstate.UNDEFINED_COLUMN)
+    if context.name_log is not None:
+        context.name_log.arguments[node] = variable.key, node.parts[count:]
     if count == len(node.parts):
         value = context.variable(variable)
         if variable.collation and (count > 1 or variable.collation in context.dictionary.collations):
