@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema.changes.routine_renames import with_values
 from exdbsql.schema.changes.routine_uses import entries_with
 from exdbsql.schema.changes.view_dependencies import ColumnChange, resolver
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model import ddl_actions as actions
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.changed_objects import changed_tables
@@ -27,14 +27,20 @@ def with_resolved_bodies(before: Dictionary, after: Dictionary, statement: ddl.D
     for change in _column_changes(before, after, statement) if after.routines else ():
         for part, key, value in entries_with(made, ("columns", change.relation)):
             if part == "routines":
-                made = with_values(made, part, key, with_texts(part, value, partial(_resolved, before, change)))
+                made = with_values(made, part, key, with_texts(part, value, partial(_resolved, before, after, change)))
     return after if made is after else replace(made, version=after.version)
 
 
-def _resolved(before: Dictionary, change: ColumnChange, text: StoredText) -> str:
+def _resolved(before: Dictionary, after: Dictionary, change: ColumnChange, text: StoredText) -> str:
+    """Raises 0A000 if a new column takes over a name that has no other spelling, such as that of a whole row."""
+    captured: set[str] = set()
     if text.place == "body":
-        with suppress(Error):  # A body that is broken already blocks no change.
-            return resolver().resolved_body(text, before, change)
+        with suppress(Error):  # `with_followers` deals with a body that does not bind.
+            text = text._replace(text=resolver().resolved_body(text, before, change))
+            captured = change.new_names & resolver().named_columns(text, after, change.relation)
+    if captured:
+        message = f'column "{min(captured)}" would change the meaning of {text.owner.description}'
+        raise NotSupportedError(message, hint="Use another alias in its body.")
     return text.text
 
 

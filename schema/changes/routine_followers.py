@@ -156,7 +156,7 @@ def _with_renamed_column(before: "Dictionary", made: "Dictionary", relation: str
 
 def _renamed(before: "Dictionary", relation: str, old: str, new: str, text: StoredText) -> str:
     found = _mentions(before, text, relation, old)
-    is_captured = text.place == "body" and any(_mentions(before, text, relation, new))
+    is_captured = text.place == "body" and any(not one.is_label for one in _mentions(before, text, relation, new))
     if is_captured or not all(one.is_certain for one in found):
         message = f'cannot rename column "{old}" while {described(before, Use(text.owner))} uses an ambiguous name'
         raise NotSupportedError(message, hint="Qualify the columns in its body.")

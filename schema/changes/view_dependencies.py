@@ -77,6 +77,7 @@ class ViewResolver:
     is_member: Callable[[Manifest, str, Sequence[str] | None], bool]
     qualified_statement: Callable[[str, Routine | None, "Names"], str]
     named_routine: Callable[[str, "Names"], Routine]
+    named_columns: Callable[[StoredText, "Dictionary", str], set[str]] = field(kw_only=True)
     resolved_body: Callable[[StoredText, "Dictionary", ColumnChange], str] = field(kw_only=True)
     partition_key_types: Callable[["Dictionary", Table], list[SqlType]] = field(kw_only=True)
     check_partition_key: Callable[["Dictionary", Table], None] = field(kw_only=True)

@@ -366,7 +366,7 @@ class SpilledWrites(LargeWrites):
         return proof is not None and proof.holds(self)
 
     def forget_proofs(self) -> None:
-        """Stop following other commits, and free the proofs. Their subjects stay."""
+        """Stop following other commits, and free the proofs. Their subjects still tell which checks were made."""
         proofs, self.proofs = self.proofs, dict.fromkeys(self.proofs)
         for proof in filter(None, list(proofs.values())):
             proof.close()

@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterator
 from exdbsql.engine.query.definitions.routine_resolution import BindStatement, bound_statements
 from exdbsql.engine.query.definitions.view_resolution import Edits, column_names, expansions
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.engine.query.semantics.name_log import NameLog
+from exdbsql.engine.query.semantics.name_log import NameLog, Referent
 from exdbsql.schema.base.identifiers import quote_name, quote_names
 from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.changes.view_dependencies import ColumnChange
@@ -22,28 +22,57 @@ from exdbsql.schema.syntax.tree import find_all, walk
 from exdbsql.schema.values.session_zone import in_utc
 
 
-def resolved_body(bind: BindStatement, body: StoredText, before: Dictionary, change: ColumnChange) -> str:
-    """The text that means after the change what the body means before it. Raises the errors of binding."""
+def _logged(
+    bind: BindStatement, body: StoredText, dictionary: Dictionary
+) -> list[tuple[int, syntax.Node, StatementContext, NameLog]]:
+    """Like `bound_statements`, with the record of each statement's names."""
+    logs: list[NameLog] = []
 
-    def logged(tree: syntax.Statement, context: StatementContext) -> None:
+    def logging(tree: syntax.Statement, context: StatementContext) -> None:
         context.name_log = NameLog()
+        logs.append(context.name_log)
         bind(tree, context)
 
+    return in_utc(lambda: [(*found, logs[-1]) for found in bound_statements(logging, body, dictionary)])
+
+
+def named_columns(bind: BindStatement, body: StoredText, dictionary: Dictionary, relation: str) -> set[str]:
+    """The columns of a relation that a body reads by name. Raises the errors of binding."""
+    found = set()
+    for _, tree, _, log in _logged(bind, body, dictionary):
+        names = {id(source): name for name, source in log.relations.values()}
+        for one in filter(None, map(log.columns.get, find_all(tree, syntax.ColumnRef))):
+            if one.source and names.get(id(one.source), one.source.table and one.source.table.name) == relation:
+                found.add(one.position)
+    return {name for position, name in enumerate(column_names(relation, dictionary)) if position in found}
+
+
+def resolved_body(bind: BindStatement, body: StoredText, before: Dictionary, change: ColumnChange) -> str:
+    """The text that means after the change what the body means before it. Raises the errors of binding."""
     # A result of the relation's row type must follow its columns.
     keeps_stars = change.is_rename or user_type_name(body.owner.result) == change.relation
     edits: Edits = {}
-    for offset, statement, context in in_utc(lambda: list(bound_statements(logged, body, before))):
-        tree, log = statement, context.name_log
-        assert log is not None
+    for offset, statement, context, log in _logged(bind, body, before):
+        tree = statement
         if body.owner.body_form == "return":  # The text has the only select item, which takes no label.
             tree = next(iter(find_all(tree, syntax.Target))).value
-        found = expansions(context.text, tree, NameLog(joins=log.joins) if keeps_stars else log)
+        found = expansions(context.text, tree, NameLog(joins=log.joins, stars={} if keeps_stars else _stars(tree, log)))
         _protect_names(found, tree, log, change.new_names)
         found |= _numbered_groups(tree, log, change.new_names)
         if change.drops:
             found |= _insert_lists(tree, context, log, change.relation)
         edits |= {(offset + start, offset + end): text for (start, end), text in found.items()}
     return replaced(body.text, edits)
+
+
+def _stars(tree: syntax.Node, log: NameLog) -> dict[syntax.Expression, list[Referent]]:
+    """The stars to expand. That of an argument has no qualifier, and one in a cast row must follow the row's type."""
+    rows = [cast.operand for cast in find_all(tree, syntax.Cast) if isinstance(cast.operand, syntax.Row)]
+    return {
+        star: columns
+        for star, columns in log.stars.items()
+        if any(one.qualifier for one in columns) and not any(star in row.fields for row in rows)
+    }
 
 
 def _protect_names(edits: Edits, tree: syntax.Node, log: NameLog, names: Collection[str]) -> None:

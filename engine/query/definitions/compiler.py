@@ -5,7 +5,7 @@ from typing import Final
 
 from exdbsql.engine.mvcc.tables.definition_compiler import DefinitionCompiler
 from exdbsql.engine.query.binder.functions.calls import is_built_in_function
-from exdbsql.engine.query.definitions.body_resolution import resolved_body
+from exdbsql.engine.query.definitions.body_resolution import named_columns, resolved_body
 from exdbsql.engine.query.definitions.expression_checks import (
     bind_expression,
     change_is_volatile,
@@ -71,6 +71,7 @@ def view_resolver(bind: BindStatement) -> ViewResolver:
         *routines,
         partial(qualified_statement, bind),
         named_routine,
+        named_columns=partial(named_columns, bind),
         resolved_body=partial(resolved_body, bind),
         partition_key_types=partition_key_types,
         check_partition_key=check_partition_key,

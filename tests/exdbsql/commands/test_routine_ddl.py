@@ -224,3 +224,12 @@ def test_a_body_that_returns_the_rows_of_a_table_follows_its_columns():
         connection.execute("CREATE FUNCTION f() RETURNS SETOF t BEGIN ATOMIC SELECT * FROM t; END")
         connection.execute("ALTER TABLE t ADD b int DEFAULT 2")
         assert connection.execute("SELECT * FROM f()").fetchall() == [(1, 2)]
+
+
+@pytest.mark.parametrize("query", ["SELECT x::text FROM t x", "SELECT (SELECT x FROM t u) FROM u"])
+def test_a_column_that_would_hide_a_name_of_a_body_is_refused(query):
+    with closing(exdbsql.connect()) as connection:
+        for sql in ("TABLE t (a int)", "TABLE u (x text)", f"FUNCTION f() RETURNS text RETURN ({query})"):
+            connection.execute(f"CREATE {sql}")
+        with pytest.raises(exdbsql.NotSupportedError, match=r"would change the meaning of function f\(\)"):
+            connection.execute("ALTER TABLE t ADD x text")
