@@ -116,6 +116,17 @@ def subject_of(reference: Reference) -> tuple[object, ...]:
     return reference.name, reference.uses_casts(), *(store.name for store in reference.parent_stores)
 
 
+def cascade_of(reference: Reference) -> tuple[object, ...]:
+    """Identify the check that spilled writes replace all children of the values in `SpilledWrites.cascaded`."""
+    return "cascade", reference.parent.name, *subject_of(reference)
+
+
+def removed_values(reference: Reference, written: Mapping[StoredTable, Writes]) -> Iterator[dict[Value, bool]]:
+    """Yield the referenced values that a commit removes, in batches."""
+    is_made = _made_values(reference, written.get, ())
+    return (_gone(reference, batch, is_made) for batch in batches_of(written[reference.parent]))
+
+
 def violation_of(
     reference: Reference,
     written: Mapping[StoredTable, Writes],
@@ -140,6 +151,8 @@ def violation_of(
             return reference.missing_parent(value)
     for batch in batches_of(checked.get(reference.parent, {})) if reference.parent.count() else ():
         gone = _gone(reference, batch, is_made)
+        if gone and type(children) is SpilledWrites and children.is_proven(subject := cascade_of(reference)):
+            gone = {value: deleted for value, deleted in gone.items() if value not in children.cascaded[subject]}
         found = reference.newest_children(gone) if gone else ()
         left = {
             value

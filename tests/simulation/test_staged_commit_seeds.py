@@ -319,6 +319,8 @@ def test_rehearsals_change_no_outcome(monkeypatch, seeds):
     [
         ("txn.large.early_checks._keeps_apart", lambda *_: True),
         ("txn.large.early_checks._Side._has_lost_parent", lambda *_: False),
+        ("txn.large.early_checks._Cascade.accepts", lambda *_: True),
+        ("txn.large.early_checks._Cascade.tolerates", lambda *_: True),
         ("txn.large.early_checks._Side._has_orphan", lambda *_: False),
         ("mvcc.spill.spilled_entries.SpilledEntries.write_difference", lambda *_: None),
     ],

@@ -10,8 +10,10 @@ from bisect import bisect_right
 from collections.abc import (
     Callable,
     Collection,
+    Container,
     Iterable,
     Iterator,
+    Mapping,
     Sequence,
 )
 from copy import copy
@@ -77,6 +79,7 @@ class SpilledWrites(LargeWrites):
         origins: see :mod:`exdbsql.engine.txn.moved_rows`.
         staged: the `StagedBatch` that a rehearsal has prepared for the commit, or None.
         proofs: the checks of the commit that it has made, by subject, and the batch for a table in memory.
+        cascaded: for the proof of a cascade, the removed values whose children are all among these writes.
         rejected: for each check that has failed on the origin, the batch at which it did.
         open_generation: the first step of their application, once their commit has decided on it.
     """
@@ -94,6 +97,7 @@ class SpilledWrites(LargeWrites):
         self._form: tuple[bytes, tuple[int, ...]] | None = None
         self._entries: list[SpilledEntries] = []
         self.proofs: dict[object, Proof | None] = {}
+        self.cascaded: Mapping[object, Container[Any]] = {}
         self.rejected: dict[object, Writes] = {}
         self._read_by: WeakKeyDictionary[Index, None] = WeakKeyDictionary()  # shared with the copies
         self._last: Writes = {}  # The checks of a statement read the batch that it has just written.

@@ -6,11 +6,13 @@ only the commit reports errors, and a proof changes no outcome (R2). On the orig
 that has failed here, so a failing commit is short too.
 """
 
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Generator, Hashable, Iterable, Iterator, Mapping
+from contextlib import closing
 from functools import partial
 from itertools import groupby, islice, repeat
 from operator import itemgetter
 from typing import TYPE_CHECKING, Final, NamedTuple, cast
+from weakref import proxy
 
 from exdbsql.engine.builds.builder import Rehearsal
 from exdbsql.engine.disk.spilled_map import SpilledMap
@@ -23,7 +25,7 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.storage import Writes
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.foreign_key_checks import relied_on, subject_of, violation_of
+from exdbsql.engine.txn.foreign_key_checks import cascade_of, relied_on, removed_values, subject_of, violation_of
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Waivers
 from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.model.table import REPLICATED
@@ -59,6 +61,7 @@ class Check(NamedTuple):
     """One check of some writes, which reads `tables`. It is known to pass for the version `passed_at`.
 
     If it `scans` a table on disk for each batch, `accepts` runs without the commit lock. It may fill `reserved`.
+    It gets the batches of the writes, unless the check has other `batches`.
     """
 
     subject: Hashable
@@ -68,6 +71,7 @@ class Check(NamedTuple):
     passed_at: int = -1
     scans: bool = False
     reserved: Mapping[StoredTable, SpilledReservations] = {}
+    batches: Iterable[Writes] | None = None
 
 
 class Proof:
@@ -133,7 +137,7 @@ class _Proofs:
             )
             self._proofs[proof] = writes
             has_passed = all(table.changed_at <= check.passed_at for table in check.tables) and check.passed_at >= 0
-        for batch in () if is_proven or has_passed else writes.batches():
+        for batch in () if is_proven or has_passed else check.batches or writes.batches():
             with lock:  # The journals must start from the rows that `accepts` reads.
                 if not proof.holds(writes):
                     return
@@ -168,6 +172,13 @@ def check_ahead(
     """Prove what can be proven of the spilled writes among `written`. Return `_Proofs.catch_up`."""
     proofs = _Proofs(database, known)
     reserved: dict[StoredTable, SpilledReservations] = {}
+    for reference, children in _cascades(database, links, written):
+        cascade = _Cascade(reference, children)
+        with closing(cascade.children(database, written)) as batches:
+            check = Check(cascade_of(reference), [reference.child], cascade.accepts, cascade.tolerates, batches=batches)
+            rehearsal.run(
+                f"checking rows of table {reference.child.name}", len(children), proofs.prove(children, check)
+            )
     for store, writes in written.items():
         if type(writes) is SpilledWrites:
             proofs.follow(writes)
@@ -263,6 +274,56 @@ def reserved_ahead(store: StoredTable, writes: Writes) -> Mapping[StoredTable, S
     return {}
 
 
+def _scans_children(reference: Reference) -> bool:
+    return reference.child.is_on_disk and not (reference.children or reference.by_prefix or reference.by_part)
+
+
+def _cascades(
+    database: "EngineState", links: ForeignKeyGraph, written: Mapping[StoredTable, Writes]
+) -> Iterator[tuple[Reference, SpilledWrites]]:
+    """Yield the foreign keys by which a few removed parents may have many children, with the writes to these."""
+    for parent, writes in written.items():
+        for one in links.incoming.get(parent, ()):
+            # A check that scans runs without the commit lock, so it cannot ask a proof.
+            if type(writes) is SpilledWrites and (not writes.deletions or _scans_children(one)):
+                continue
+            # A snapshot shows neither a table of uncommitted DDL, nor the rows that an exchange is installing.
+            is_visible = (
+                database.tables_by_id.get(one.child.definition.id) is one.child and one.child.distributed is None
+            )
+            if is_visible and one.cast is None and type(children := written.get(one.child)) is SpilledWrites:
+                yield one, children
+
+
+class _Cascade:
+    """Checks that spilled writes replace all children of the values that their commit removes."""
+
+    def __init__(self, reference: Reference, writes: SpilledWrites) -> None:
+        # The writes hold their proofs. A cycle would keep the journal of an abandoned commit.
+        self._reference, self._writes, self._removed = reference, proxy(writes), SpilledMap(writes.disk)
+
+    def children(self, database: "EngineState", written: Mapping[StoredTable, Writes]) -> Generator[Writes, None, None]:
+        """Yield the keys of the children in a new snapshot. `tolerates` sees those that come later."""
+        for values in removed_values(self._reference, written):
+            self._removed.update(values.items())
+            reader = database.begin(read_only=True)
+            try:
+                keys = map(itemgetter(1), self._reference.children_seen(reader, values) if values else ())
+                while batch := dict.fromkeys(islice(keys, _KEYS_PER_STEP)):
+                    yield batch
+            finally:
+                reader.end()
+            yield {}  # Parents without children take steps too.
+        self._writes.cascaded = {**self._writes.cascaded, cascade_of(self._reference): self._removed}
+
+    def accepts(self, batch: Writes) -> bool:
+        return all(map(self._writes.__contains__, batch))
+
+    def tolerates(self, writes: SpilledWrites, table: StoredTable, former: Writes) -> bool:
+        rows = filter(None, map(table.newest, former))
+        return not any(self._reference.child_value(row) in self._removed for row in rows)
+
+
 class _Side:
     """A foreign key, seen from the writes to one of its tables. `referenced` receives the values that they reference."""
 
@@ -270,8 +331,7 @@ class _Side:
         self._reference, self._referenced, self._store = reference, referenced, store
         self._has_children = reference.child is store and reference.whole is None
         self._knows_values = False
-        is_indexed = reference.children or reference.by_prefix or reference.by_part
-        self.scans = reference.parent is store and not is_indexed and reference.child.is_on_disk
+        self.scans = reference.parent is store and _scans_children(reference)
 
     def accepts(self, written: Mapping[StoredTable, Writes], waivers: Waivers, batch: Writes) -> bool:
         reference, self._knows_values = self._reference, True

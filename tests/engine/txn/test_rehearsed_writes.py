@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.memory.store import MemoryStore
 from exdbsql.engine.mvcc.spill.spilled_writes import SpilledWrites
 from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.placement import settings
+from exdbsql.engine.txn.foreign_keys import Reference
 
 pytestmark = pytest.mark.rocksdb
 
@@ -240,3 +241,20 @@ def test_a_dropped_index_that_a_plan_holds_refuses_no_row(sessions, commit):
     assert held in con.session.engine.table("p").secondary_indexes()
     commit("UPDATE p SET n = -1")
     assert con.execute("SELECT sum(n) FROM p").fetchone() == (-120,)
+
+
+@pytest.mark.parametrize("index", ["", "CREATE INDEX ON d (p)", "CREATE INDEX ON d (p, id)"])
+@pytest.mark.parametrize(("parent", "sqlstate"), [(3, None), (2, "40001")])
+@pytest.mark.parametrize("is_early", [True, False])
+def test_the_children_of_a_cascade_are_listed_ahead(sessions, commit, monkeypatch, index, parent, sqlstate, is_early):
+    (con, other), listed, children = sessions, [], Reference.newest_children
+    run(con, f"CREATE TABLE d (id int PRIMARY KEY, p int REFERENCES p ON DELETE CASCADE);{index}")
+    run(con, "INSERT INTO d SELECT generate_series(1, 200), 2")
+    monkeypatch.setattr(Reference, "newest_children", lambda *a: listed.extend(found := children(*a)) or found)
+    insert = f"INSERT INTO d VALUES (0, {parent}), (-1, NULL)"
+    if is_early:
+        after_first_call(monkeypatch, rehearsal, "stage", lambda: run(other, insert))
+    with pytest.raises(exdbsql.Error) if sqlstate else nullcontext() as raised:
+        commit("DELETE FROM p WHERE id = 2", "" if is_early else insert)
+    assert (raised and raised.value.sqlstate) == sqlstate
+    assert sqlstate or not listed
