@@ -34,12 +34,17 @@ The first two levels follow PEP 249. The numbers are the values of `Error.code` 
 
 import builtins
 import re
-from typing import ClassVar, Final, TypedDict, Unpack
+from collections.abc import Callable
+from functools import cached_property
+from typing import Any, ClassVar, Final, TypedDict, Unpack
 
 from exdbsql.schema import sqlstate as states
 
 STORED_PREFIX: Final = re.compile(r"\x01([^\x01]{0,63})\x01([^\x01]{0,63})\x01")
 """The database and schema in a stored name (:mod:`exdbsql.schema.base.stored_names`). Errors omit them."""
+
+Hint = str | Callable[[], str | None] | None
+"""A function stands for a hint that is costly to find. It runs only if someone reads the hint."""
 
 
 class Warning(builtins.Warning):  # PEP 249 fixes the name
@@ -52,7 +57,7 @@ class ErrorDetails(TypedDict, total=False):
     sqlstate: str | None
     detail: str | None
     context: str | None
-    hint: str | None
+    hint: Hint
     position: int | None
     statement: str | None
     file: str | None
@@ -102,10 +107,24 @@ class Error(Exception):
         self.retryable = self.default_retryable if retryable is None else retryable
         self.detail = detail and STORED_PREFIX.sub("", detail)
         self.context = details.get("context")
-        self.hint = hint and STORED_PREFIX.sub("", hint)
+        if callable(hint):
+            self._find_hint = hint
+        else:
+            self.hint = hint and STORED_PREFIX.sub("", hint)
         self.position = details.get("position")
         self.statement = details.get("statement")
         self.file = details.get("file")
+
+    @cached_property
+    def hint(self) -> str | None:
+        """A suggested correction, or None."""
+        hint = self._find_hint()
+        return hint and STORED_PREFIX.sub("", hint)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        state = {**vars(self), "hint": self.hint}
+        state.pop("_find_hint", None)  # It may not be picklable.
+        return type(self), self.args, state
 
     @property
     def line_and_column(self) -> tuple[int, int] | None:

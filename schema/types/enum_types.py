@@ -31,8 +31,11 @@ def enum_conversions(name: str, labels: Sequence[str]) -> Conversions:
         found = values.get(text)
         if found is None:
             message = f'invalid input value for enum {name}: "{shortened(text)}"'
-            hint = did_you_mean(text, values) or f"Its values are {', '.join(map(repr, labels))}."
-            raise DataError(message, sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION, hint=hint)
+            raise DataError(
+                message,
+                sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION,
+                hint=lambda: did_you_mean(text, values) or f"Its values are {', '.join(map(repr, labels))}.",
+            )
         return found
 
     def coerce(value: Any) -> EnumValue | None:

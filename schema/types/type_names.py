@@ -397,12 +397,11 @@ def _unknown(reader: TokenReader, token: Token) -> Exception:
         name += reader.take().value + reader.take().value
     if name in _MISSING_UNRESERVED:
         return reader.not_supported(f"the type {name}", at=token)
-    hint = (
-        f'did you mean "{_ELSEWHERE[name]}"?'
-        if name in _ELSEWHERE
-        else did_you_mean(
-            name,
-            (*filter(is_built_in, tuple(TYPES.by_spelling)), *_WITH_PARAMETERS, *filter(str.isprintable, reader.types)),
-        )
-    )
+
+    def hint() -> str | None:
+        if name in _ELSEWHERE:
+            return f'did you mean "{_ELSEWHERE[name]}"?'
+        built_in = filter(is_built_in, tuple(TYPES.by_spelling))
+        return did_you_mean(name, (*built_in, *_WITH_PARAMETERS, *filter(str.isprintable, reader.types)))
+
     return ProgrammingError(f'type "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)

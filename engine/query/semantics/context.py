@@ -22,7 +22,7 @@ from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
-from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DatabaseError, Hint, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
@@ -372,14 +372,14 @@ class StatementContext:
                 node,
                 f'relation "{".".join(node.parts)}" does not exist',
                 sqlstate.UNDEFINED_TABLE,
-                did_you_mean(name, self.dictionary.tables),
+                lambda: did_you_mean(name, self.dictionary.tables),
             )
         self.tables[name] = table
         if privilege is not None:
             self.require(table, privilege)
         return table
 
-    def error(self, node: syntax.Node | None, message: str, state: str, hint: str | None = None) -> ProgrammingError:
+    def error(self, node: syntax.Node | None, message: str, state: str, hint: Hint = None) -> ProgrammingError:
         """A ProgrammingError at a node's position."""
         return ProgrammingError(message, sqlstate=state, position=_position_of(node), statement=self.text, hint=hint)
 

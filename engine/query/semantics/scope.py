@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import field
+from functools import partial
 from typing import NamedTuple
 
 from exdbsql.engine.query.ir.expressions import Column, Expr
@@ -18,6 +19,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
+from exdbsql.schema.errors import Hint
 from exdbsql.schema.model.oids import Oids
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
@@ -197,10 +199,10 @@ class Scope:
         known = [s for scope in self.outwards() for s in (*scope.relations, *scope.out_of_reach)]
         if any(alias == s.alias or (s.table is not None and alias == bare_name(s.table.name)) for s in known):
             message = f'invalid reference to FROM-clause entry for table "{alias}"'
-            hint: str | None = "an alias hides the table, or this part of the statement cannot use it"
+            hint: Hint = "an alias hides the table, or this part of the statement cannot use it"
         else:
             message = f'missing FROM-clause entry for table "{alias}"'
-            hint = did_you_mean(alias, {s.alias for s in self.sources})
+            hint = partial(did_you_mean, alias, {s.alias for s in self.sources})
         raise self.context.error(node, message, sqlstate.UNDEFINED_TABLE, hint)
 
     def _record_variable(self, node: syntax.Star, relation: Source | None) -> Source | None:
@@ -254,7 +256,7 @@ class Scope:
         if source.is_scalar and name == source.alias:  # The alias also names the function's only column.
             return source.column(0)
         message = f"column {qualifier[-1]}.{name} does not exist"
-        raise self.context.error(node, message, sqlstate.UNDEFINED_COLUMN, did_you_mean(name, source.names))
+        raise self.context.error(node, message, sqlstate.UNDEFINED_COLUMN, lambda: did_you_mean(name, source.names))
 
     def _unqualified(self, name: str, node: syntax.ColumnRef) -> Expr:
         for scope in self.outwards():
@@ -272,9 +274,13 @@ class Scope:
         value = self._scalar(name)
         if value is not None:
             return value
-        hint = did_you_mean(name, {"distinct", *(v.name for scope in self.outwards() for v in scope.visible)})
-        if hint is None and self.context.text.startswith('"', node.start):
-            hint = "use double quotes for names and single quotes for strings"
+
+        def hint() -> str | None:
+            near = did_you_mean(name, {"distinct", *(v.name for scope in self.outwards() for v in scope.visible)})
+            if near is None and self.context.text.startswith('"', node.start):
+                return "use double quotes for names and single quotes for strings"
+            return near
+
         raise self.context.error(node, f'column "{name}" does not exist', sqlstate.UNDEFINED_COLUMN, hint)
 
     def _column(self, node: syntax.ColumnRef, column: Visible) -> Expr:

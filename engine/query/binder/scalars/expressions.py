@@ -381,10 +381,9 @@ class ExpressionBinder:
         ):
             raise self.context.unsupported(node, f"the function {name}")
         if not found:
-            hint = did_you_mean(
-                name, {*REGISTRY.functions, *calls.FORMS, *AGGREGATE_NAMES, *self.context.functions, "exists"}
-            )
-            raise self.context.error(node, f"function {name} does not exist", sqlstate.UNDEFINED_FUNCTION, hint)
+            known = REGISTRY.functions, calls.FORMS, AGGREGATE_NAMES, self.context.functions
+            message, state = f"function {name} does not exist", sqlstate.UNDEFINED_FUNCTION
+            raise self.context.error(node, message, state, lambda: did_you_mean(name, {"exists"}.union(*known)))
         return found
 
     def call(self, node: syntax.Expression, name: str, args: list[Expr]) -> Expr:
