@@ -87,7 +87,6 @@ class PlanOwner(Protocol):
     """What a statement needs of its planner to compile further forms."""
 
     path: SearchPath
-    catalog: Catalog
     user_functions: UserFunctions
     make_room: Callable[[int], None]
 
@@ -95,9 +94,6 @@ class PlanOwner(Protocol):
         self, dependencies: PlanDependencies, dictionary: Dictionary, sql: str, types: ParameterTypes
     ) -> Bound:
         """Plan the text of a generic plan with given parameter types."""
-
-    def while_valid(self, dependencies: PlanDependencies, compiled: Callable[[], T | None]) -> T | None:
-        """Compile a further part of a plan. The result is None if the plan is outdated."""
 
 
 def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Template | None:
@@ -195,7 +191,7 @@ class _VariantCompiler(NamedTuple):
 
     def lazy(self, compiled: Callable[..., T | None], *arguments: Any) -> Lazy[T]:
         """A part that is compiled on first use, unless the statement is outdated by then."""
-        return Lazy(partial(self.planner.while_valid, self.dependencies, partial(compiled, *arguments)))
+        return Lazy(partial(self.dependencies.while_intact, partial(compiled, *arguments)))
 
     def compile(self, planned: _Planned) -> Variant:
         """Generate the general form of a plan."""

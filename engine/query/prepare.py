@@ -15,7 +15,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import register_compiler
@@ -47,8 +47,6 @@ __all__ = ["Bound", "Planner", "PreparedStatement", "ResultColumn"]
 register_compiler(COMPILER)
 register_resolver(view_resolver(result_columns))
 
-T = TypeVar("T")
-
 _CACHED_TEXTS: Final = 2048
 _CACHED_LONG_SHAPES: Final = 16
 _LONG_TEXT: Final = 20_000
@@ -62,7 +60,7 @@ _new: Final = tuple.__new__
 class Planner:
     """Prepares and caches the statements of one catalog. It is thread-safe.
 
-    Planning restarts after concurrent DDL.
+    Planning restarts only after concurrent DDL on an object that the statement depends on.
 
     Attributes:
         lasting: the plans that may outlive DDL.
@@ -114,24 +112,31 @@ class Planner:
             known: variables that come first, such as those of an earlier plan.
             results: the types of those result columns of a query that are untyped literals.
         """
+        uses = VariableUses(variables)
 
-        def prepared(plans: _Plans) -> tuple[Bound, tuple[Variable, ...]]:
+        def prepared(plans: _Plans) -> Bound:
+            nonlocal uses
             uses = VariableUses(variables, tables or {}, list(known), results)
-            return plans.prepare_nested(sql, uses), tuple(uses.uses)
+            return plans.prepare_nested(sql, uses)
 
-        return self._undisturbed(prepared)
+        return self._undisturbed(prepared), tuple(uses.uses)
 
-    def _undisturbed(self, prepare: Callable[..., T], *arguments: Any) -> T:
+    def _undisturbed(self, prepare: Callable[..., Bound], *arguments: Any) -> Bound:
+        """DDL changes tables in place, which can make planning fail. An error that repeats has another cause."""
+        failure = None
         while True:
             plans = self.current()
             try:
                 bound = prepare(plans, *arguments)
-            except Exception:
-                if plans.database is self.catalog.in_force:
+            except Exception as error:
+                if plans.database is self.catalog.in_force or failure == (failure := repr(error)):
                     raise
-            else:
-                if plans.database is self.catalog.in_force:
-                    return bound
+                continue
+            if plans.database is self.catalog.in_force:
+                return bound
+            # EXPLAIN belongs to one `_Plans`. The next attempt finds the plan of its statement.
+            if bound.statement.kind != "explain" and (now := self.current()).holds(bound.statement.dependencies):
+                return bound._replace(dictionary=now.database.dictionary)
 
     def find(self, sql: str) -> Bound | None:
         """The cached statement for a text's shape, or None. This method never plans."""
@@ -148,19 +153,6 @@ class Planner:
         if plans is None or plans.database.dictionary is not dictionary:
             plans = _Plans(Definitions(dictionary, dependencies.definitions.tables), self)
         return plans.prepare(sql, types)
-
-    def while_valid(self, dependencies: PlanDependencies, compiled: Callable[[], T | None]) -> T | None:
-        """Compile a further part of a plan, undisturbed by DDL. The result is None if the plan is outdated."""
-        while (plans := self.current()).holds(dependencies):
-            try:
-                made = compiled()
-            except Exception:
-                if plans.database is self.catalog.in_force:
-                    raise
-            else:
-                if plans.database is self.catalog.in_force:
-                    return made
-        return None
 
     def placeholders(self, sql: str) -> Placeholders:
         """The placeholders of a text, which need not have a generic plan."""

@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from exdbsql.engine.query.binder.routines.simple_expressions import bind_expression
 from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.per_dictionary import reads_dictionary
 from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.txn.routine_host import RoutineHost, Variable, Variables
 from exdbsql.schema import sqlstate
@@ -139,6 +140,6 @@ def bind_simple(sql: nodes.Sql, variables: VisibleVariables, names: Names, decla
     if bound is None:
         return None
     known = names.dictionary
-    needs_statement = ALL_NAMES in needed or any(map(names.is_relation, needed))
+    needs_statement = ALL_NAMES in needed or reads_dictionary(bound.expr) or any(map(names.is_relation, needed))
     depends = bool(bound.context.requirements) or any(name in known.routines or name in known.types for name in needed)
     return Simple(bound.expr, bound.uses, not (depends or needs_statement), needs_statement)

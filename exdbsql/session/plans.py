@@ -289,7 +289,9 @@ class SessionPlans:
         found: PlannedStatement | Control | DdlText = self._guard.run_guarded(self._look_up_authorized, sql, parameters)
         return found
 
-    def _look_up(self, sql: str, parameters: Any, has_waited: bool = False) -> PlannedStatement | Control | DdlText:
+    def _look_up(
+        self, sql: str, parameters: Any, has_waited: bool = False, locked: tuple[int, ...] = ()
+    ) -> PlannedStatement | Control | DdlText:
         """A node that has yet to join its cluster waits here before it touches a replicated table, and before it says that there is no such
         table or column: the others may have it. Until then statements are not kept, so that later ones pass without a question.
         """
@@ -307,11 +309,12 @@ class SessionPlans:
                 raise
             self._block.check_not_failed()  # what is missing now may come back with the rollback
             running.shield()
-            if self._block.locks.waits and error._table_ids:  # a migration may be about to add what is missing
+            # A migration may be about to add what is missing.
+            if self._block.locks.waits and error._table_ids not in ((), locked):
                 self._block.locks.lock_weakly(frozenset((table, ACCESS_SHARE_LOCK) for table in error._table_ids))
                 self.follow_ddl()
                 if self.catalog.dictionary is not dictionary:
-                    return self._look_up(sql, parameters, has_waited)
+                    return self._look_up(sql, parameters, has_waited, error._table_ids)
             if keep:
                 raise
             missing = error.message

@@ -2,11 +2,11 @@
 
 A lookup builds only the rows of the objects that its value can concern, and keeps those with that value. The
 declaration's `keys` and `_NARROWINGS` say which objects these are. Rows are built on first use and stay with their
-source. Any DDL outdates the plan, and with it the source of the user's objects.
+source. After any DDL, a plan gets new readers and a new source of the user's objects.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.catalog.row_functions import live_rows, row_function, session_rows, source_rows
@@ -111,13 +111,13 @@ class CatalogReader:
         used: the positions of the columns that the statement reads. The binder adds them.
     """
 
-    def __init__(self, source: CatalogSource, relation: SystemRelation) -> None:
+    def __init__(self, source: CatalogSource, relation: SystemRelation, used: Container[int] = ()) -> None:
         self._source, self._relation = source, relation
         self._names = [column.name for column in relation.attributes]
         keys = (key.partition(":") for key in relation.keys.split())
         self._narrowings = {self._names.index(column): _NARROWINGS[word] for column, _, word in keys}
         self.keys = list(self._narrowings)
-        self.used: set[int] = set()
+        self.used = used
         self._found: dict[tuple[str, int, Any], _Built] = {}
 
     def __call__(self, transaction: Any) -> _Rows:

@@ -17,6 +17,7 @@ from exdbsql.engine.query.codegen.routine_calls import use_statement_reads
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.spilling import is_transition_table
 from exdbsql.engine.query.ir.immutable import immutable
+from exdbsql.engine.query.ir.per_dictionary import visible_dictionary
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.ir.volatility import called_routines, evaluated_parts, has_effects, locks_rows
@@ -157,8 +158,12 @@ def _body(module: Module, result: str) -> list[str]:
 
 
 def clock_lines(module: Module) -> list[str]:
-    """Lines that read the clocks which a function uses."""
+    """Lines that read the clocks and the dictionary, if a function uses them."""
     body: list[str] = []
+    if module.of_dictionary:
+        seen = module.name("dictionary")
+        body.append(f"{seen} = {module.bind('visible_dictionary', visible_dictionary)}(txn)")
+        body += [f"{variable} = {name}.at({seen})" for variable, name in module.of_dictionary.items()]
     if "statement_start" in module.clocks:
         body.insert(0, "statement_start = now() if txn is None else txn.statement_timestamp()")
     if "transaction_start" in module.clocks:  # comes first: no statement starts before its transaction

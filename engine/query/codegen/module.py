@@ -12,6 +12,7 @@ from exdbsql.engine.mvcc.tables.index import Index
 from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.engine.query.codegen.namespace import Namespace
 from exdbsql.engine.query.codegen.yield_points import with_yield_points
+from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.ir.setting_dependence import reads_settings
 from exdbsql.engine.query.ir.volatility import called_routines
 from exdbsql.engine.query.rules.pipelining import Pipelining
@@ -27,6 +28,7 @@ class Module(Namespace):
         slots: the parameters it uses.
         root: the frame of the function itself.
         clocks: the times that it uses: variables of :class:`~exdbsql.engine.query.ir.expressions.Clock`.
+        of_dictionary: by variable, the global of each `PerDictionary` that it uses.
         numeric: whether it does arithmetic on numerics.
         folds: whether it may compute constants before its loops.
         defers: whether work waits for its first use (`deferral`).
@@ -47,6 +49,7 @@ class Module(Namespace):
     slots: set[int] = field(default_factory=set)
     root: Frame = field(init=False)
     clocks: set[str] = field(default_factory=set)
+    of_dictionary: dict[str, str] = field(default_factory=dict)
     numeric: bool = False
     folds: bool = False
     defers: bool = False
@@ -65,6 +68,14 @@ class Module(Namespace):
 
     def __post_init__(self) -> None:
         self.root = Frame(self)
+
+    def bind(self, label: str, value: Any) -> str:
+        """As `Namespace.bind`. The identifier of a `PerDictionary` is a variable with its value for this run."""
+        name = Namespace.bind(self, label, value)
+        if type(value) is not PerDictionary:
+            return name
+        self.of_dictionary[variable := self.companion(name, "now")] = name
+        return variable
 
     def calls_routine(self, value: Any) -> bool:
         """Whether a plan or an expression calls a routine of the dictionary."""

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
+from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.parser.lexical import Literal, read_number, reader_of
 from exdbsql.engine.query.parser.literal_lists import ConstantList, Layout
 from exdbsql.engine.query.semantics.name_input import read_names
@@ -26,7 +27,7 @@ from exdbsql.schema.errors import DatabaseError, Hint, NotSupportedError, Progra
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.search_path import ALL_NAMES, STORED_PATH, Names, note_names
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders
@@ -169,6 +170,19 @@ class StatementContext:
             return self.session_names or self.names
         database, schema, _ = split_name(self.owner)
         return Names(self.dictionary, STORED_PATH._replace(database=database, schemas=(schema, PUBLIC_SCHEMA)))
+
+    def per_dictionary(self, label: str, make: Callable[[Dictionary], Any]) -> Any:
+        """An entry of `Call.names` that reads any definitions. A label has one entry, so that equal calls are equal.
+
+        A table's expressions may run without a session, so their entries keep the present dictionary.
+        """
+        if label not in self.made:
+            if self.catalog_names.path.is_stored:
+                note_names(ALL_NAMES)
+                self.made[label] = make(self.dictionary)
+            else:
+                self.made[label] = PerDictionary(make, self.dictionary)
+        return self.made[label]
 
     def use_stored_names(self) -> None:
         """Resolve names as in a stored definition from now on."""

@@ -3,18 +3,22 @@
 A plan depends on every stored name that its binding looked up, whether or not an object had that name. That includes the
 candidates earlier in the search path. It also depends on what these objects name, and a change depends on the tables that
 its foreign keys reach. A partitioned table needs all its partitions, and a partition the bounds under its ancestors.
-A plan that reads the system catalogs depends on the whole dictionary.
+The system catalogs are data, and no dependency (:mod:`exdbsql.engine.query.ir.per_dictionary`).
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from typing import TypeVar
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions
+from exdbsql.engine.mvcc.tables.table import StoredTable
 from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, schema_key
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import keys_from_rows, keys_to_rows
 from exdbsql.schema.model.partition_tree import ancestors_of, partitions_of, subtree_of
 from exdbsql.schema.model.search_path import ALL_NAMES, Names
 from exdbsql.schema.model.table import ONLY_CHECKS
+
+T = TypeVar("T")
 
 
 class NameStates:
@@ -28,9 +32,15 @@ class NameStates:
     def of(self, name: str) -> tuple[object, ...]:
         """The state of a name."""
         if (state := self._states.get(name)) is None:
-            routines = self.definitions.dictionary.routines.get(name)
-            owners = [self.definitions.dictionary.access.acl(one.key).owner for one in routines or ()]
-            state = self._states[name] = _state(self.definitions, self.names, name), routines, owners
+            dictionary, user = self.definitions.dictionary, self.names.path.user
+            routines, access = dictionary.routines.get(name), dictionary.access
+            state = self._states[name] = (
+                _state(self.definitions, self.names, name),
+                routines,
+                [access.acl(one.key).owner for one in routines or ()],
+                dictionary.oid_of.owner_seed(name),
+                user == SUPERUSER or access.allows(user, schema_key(name), "USAGE"),
+            )
         return state
 
     def with_references(self, name: str) -> set[str]:
@@ -54,7 +64,7 @@ class PlanDependencies:
             others, or it would keep the rows of dropped tables in memory.
     """
 
-    __slots__ = ("_indexes", "_path", "_states", "_visible", "definitions", "is_general")
+    __slots__ = ("_indexes", "_path", "_states", "_stores", "_visible", "definitions", "is_general")
 
     def __init__(self, states: NameStates, looked_up: set[str], changed: Iterable[tuple[str, bool]]) -> None:
         dictionary, tables = states.definitions.dictionary, states.definitions.tables
@@ -67,6 +77,20 @@ class PlanDependencies:
         self._states = {name: states.of(name) for name in needed}
         self.definitions = Definitions(dictionary, {name: tables[name] for name in needed if name in tables})
         self._indexes = [index for store in self.definitions.tables.values() for index in store.indexes.values()]
+        self._stores = list(map(_store_state, self.definitions.tables.values()))
+
+    def while_intact(self, compiled: Callable[[], T | None]) -> T | None:
+        """Compile a further part of the plan. The result is None if DDL has changed one of its tables in place."""
+        try:
+            made = compiled() if self._is_intact() else None
+        except Exception:
+            if self._is_intact():
+                raise
+            return None
+        return made if self._is_intact() else None
+
+    def _is_intact(self) -> bool:
+        return self._stores == list(map(_store_state, self.definitions.tables.values()))
 
     def has_dropped(self) -> bool:
         """Whether the plan holds a table or an index that has been dropped or replaced."""
@@ -76,8 +100,8 @@ class PlanDependencies:
 
     def hold(self, definitions: Catalog, states: NameStates | None = None) -> bool:
         """Whether the plan is valid for other definitions. `states` are theirs under the plan's search path."""
-        if self.is_general:
-            return definitions.dictionary is self.definitions.dictionary
+        if self.is_general and definitions.dictionary is not self.definitions.dictionary:
+            return False
         states = states or NameStates(definitions, Names(definitions.dictionary, self._path))
         return self._visible == states.visible and all(states.of(name) == state for name, state in self._states.items())
 
@@ -125,18 +149,23 @@ def _linked(dictionary: Dictionary, table: str, *, removes: bool) -> Iterator[st
                 parents.append(child.name)
 
 
+def _store_state(store: StoredTable) -> tuple[object, ...]:
+    """What DDL changes in place."""
+    return store, store.dropped, store.definition, [(index, index.is_usable) for index in store.indexes.values()]
+
+
 def _state(definitions: Catalog, names: Names, name: str) -> tuple[object, ...]:
     """Everything about a name that a plan may have built in."""
     dictionary, access = definitions.dictionary, definitions.dictionary.access
-    if name in dictionary.tables and (store := definitions.tables.get(name)) is not None:
-        children = dictionary.structure.entries.get(("parent", name))
-        indexes = dictionary.indexes_of(name), *[(index, index.is_usable) for index in store.indexes.values()]
+    if (table := dictionary.tables.get(name)) is not None:
+        store = definitions.tables.get(name)
         return (
-            dictionary.tables[name],
-            store,
-            indexes,
-            children,
-            [(one.name, one.partition_of) for one in partitions_of(dictionary, dictionary.tables[name])],
+            table,
+            id(table),  # DDL may change a table and change it back while a statement is planned.
+            None if store is None else _store_state(store),
+            dictionary.indexes_of(name),
+            dictionary.structure.entries.get(("parent", name)),
+            [(one.name, one.partition_of) for one in partitions_of(dictionary, table)],
             dictionary.sequences_of(name),
             dictionary.triggers.get(name),
             (security := dictionary.policies.get(name)),
@@ -146,10 +175,7 @@ def _state(definitions: Catalog, names: Names, name: str) -> tuple[object, ...]:
         options = [(name, option) in access.view_options for option in VIEW_OPTIONS]
         return view, access.acl(ObjectKey("view", name)).owner, options, dictionary.triggers.get(name)
     if (sequence := dictionary.sequences.get(name)) is not None:
-        user = names.path.user  # The binder checks USAGE on the schema when it resolves the name.
-        may_draw = user == SUPERUSER or (
-            access.allows(user, schema_key(name), "USAGE")
-            and access.allows(user, ObjectKey("sequence", name), "USAGE", "UPDATE")
-        )
+        user = names.path.user
+        may_draw = user == SUPERUSER or access.allows(user, ObjectKey("sequence", name), "USAGE", "UPDATE")
         return sequence, id(sequence), may_draw
     return dictionary.types.get(name), name in dictionary.relation_names()

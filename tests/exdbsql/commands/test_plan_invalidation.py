@@ -2,6 +2,7 @@
 
 import gc
 import weakref
+from contextvars import Context
 
 import pytest
 
@@ -24,6 +25,7 @@ STATEMENTS = [
     ("UPDATE p SET n = ? WHERE id = 2", (20,)),
     ("DELETE FROM p WHERE id = ?", (9,)),
     ("SELECT 'ok'::mood, 1::small, nextval('s')", ()),
+    ("SELECT currval('s'), format_type(atttypid, NULL) FROM pg_attribute WHERE attrelid = to_regclass('p')", ()),
 ]
 
 
@@ -151,3 +153,33 @@ def test_a_read_committed_transaction_is_replayed_after_unrelated_ddl(con, datab
         run(con, "CREATE TABLE unrelated (); UPDATE p SET n = n + 100 WHERE id = 1")
         other.execute("COMMIT")
     assert repeat(con, "SELECT n FROM v") == [(111,)]
+
+
+@pytest.mark.parametrize(
+    ("sql", "expected", "most"),
+    [
+        ("SELECT count(*) FROM pg_class WHERE relname = 'beside1'", [(1,)], 1),
+        ("SELECT n FROM v" + " " * 20_000, [(10,)], 1),
+        ("SELECT missing FROM p", "42703", 4),
+    ],
+    ids=["catalog", "long", "invalid"],
+)
+def test_planning_ends_beside_continuous_ddl(con, database, monkeypatch, sql, expected, most):
+    bind, attempts = compilation.bind_statement, []
+
+    def disturbed(*arguments):
+        attempts.append(None)
+        if len(attempts) < 20:
+            Context().run(other.execute, f"CREATE TABLE beside{len(attempts)} ()")
+        return bind(*arguments)
+
+    with database.connect() as other:
+        other.autocommit = True
+        con.execute("SET row_locks = wait")
+        monkeypatch.setattr(compilation, "bind_statement", disturbed)
+        try:
+            outcome = con.execute(sql).fetchall()
+        except exdbsql.Error as error:
+            outcome = error.sqlstate
+    assert outcome == expected
+    assert len(attempts) <= most

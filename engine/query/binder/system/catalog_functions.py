@@ -20,11 +20,12 @@ from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.information_functions import SET_COLUMNS, SIGNATURES, Overloads
 from exdbsql.engine.query.functions.signatures import Function, resolve
 from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.overrides import overridable
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
-from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.identifier_types import OID_ALIASES
 from exdbsql.schema.types.sql_types import OID, REGCLASS, TEXT, SqlType
@@ -66,18 +67,6 @@ def system_type_name(node: syntax.TypeName) -> str:
     return text if text.startswith('"char"') or not node.parts[-1].islower() else text.replace('"', "")
 
 
-def _once(context: StatementContext, name: str, make: Callable[[], Any]) -> Any:
-    """The result of `make`. It is the same object throughout a statement, so that equal calls are equal."""
-    if name not in context.made:
-        context.made[name] = make()
-    return context.made[name]
-
-
-def lookups(context: StatementContext) -> Any:
-    """The `Lookups` of a statement."""
-    return _once(context, "lookups", lambda: Lookups(catalog_source(context)))
-
-
 def _call(binder: ExpressionBinder, node: syntax.Call, overloads: Overloads, result: SqlType) -> Call:
     name = node.name
     args = [binder.bind(a) for a in node.args]
@@ -105,11 +94,13 @@ def _implementation(name: str, names: Names, found: Lookups | None = None) -> An
 
 
 def _with_implementation(context: StatementContext, call: Call) -> Call:
-    note_names(ALL_NAMES)
-    name = call.name
-    function = _once(context, name, partial(_implementation, name, context.names, lookups(context)))
-    call = replace(call, nullable=True, names=((name, function),))
-    return following_session(context, call, name, partial(_implementation, name))
+    name, path, source = call.name, context.names.path, catalog_source(context)
+    function = context.per_dictionary(
+        name, lambda known: _implementation(name, Names(known, path), source.at(known).once(Lookups))
+    )
+    volatility = "stable" if isinstance(function, PerDictionary) else call.volatility
+    call = replace(call, nullable=True, names=((name, function),), volatility=volatility)
+    return following_session(context, call, partial(_implementation, name))
 
 
 def _information_function(binder: ExpressionBinder, node: syntax.Call) -> Expr:

@@ -9,7 +9,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Any
 
-from exdbsql.engine.query.binder.system.catalog_functions import lookups
+from exdbsql.engine.query.binder.system.system_relations import catalog_source
+from exdbsql.engine.query.catalog.lookups import Lookups
 from exdbsql.engine.query.functions.conversions import NAME_CONVERSION
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.plan import rewrite
@@ -36,7 +37,7 @@ def _bound_conversion(context: StatementContext, call: Expr) -> Expr | None:
             operand = Const(TEXT, False, names.qualified(first))
     if not names.path.is_stored:
         return replace(call, args=(operand,))
-    own = lookups(context)
+    own = context.per_dictionary("lookups", lambda known: catalog_source(context).at(known).once(Lookups))
     functions = tuple((name, _under(lambda: own, function)) for name, function in call.names)
     return replace(call, name="cast", args=(operand,), names=functions, volatility=conversion_volatility(operand))
 

@@ -7,13 +7,15 @@ from functools import lru_cache, partial
 from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Call, Const
+from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.ir.setting_dependence import IN_SESSION
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.caches import text_cache
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA
 from exdbsql.schema.errors import Error
-from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names, split_identifiers
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.search_path import Names, split_identifiers
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.values import object_names
 from exdbsql.schema.values.array import Array
@@ -41,34 +43,44 @@ def under_search_path(context: StatementContext, call: Call, given: Sequence[Sql
         return replace(call, args=(name, *call.args[1:]))
     if call.name in _TAKE_RELATIONS and call.args[0].type is not None and call.args[0].type.is_text:
         resolve = _table if call.name == "table_digest" else _sequence
-        function = context.made.setdefault(resolve.__name__, text_cache(64)(lambda text: resolve(names, text)))
-        text = context.constant_text(call.args[0]) if call.name == "nextval" else None
+        text, path = context.constant_text(call.args[0]) if call.name == "nextval" else None, names.path
+
+        def resolver(dictionary: Dictionary) -> Callable[[str], str]:
+            known = Names(dictionary, path)
+            return text_cache(64)(lambda text: resolve(known, text))
+
+        name = Call(TEXT, call.args[0].nullable, "regclass", "stored({0})", call.args[:1])
         if text is None:
-            note_names(ALL_NAMES)
+            function = context.per_dictionary(resolve.__name__, resolver)
+            name = replace(name, volatility="stable")
         else:
+            function = context.made.setdefault("named sequence", resolver(names.dictionary))
             with suppress(Error):  # The call reports it.
                 resolve(names, text)  # The plan depends on the names that this looks up.
-        name = Call(
-            TEXT, call.args[0].nullable, "regclass", "stored({0})", call.args[:1], names=(("stored", function),)
-        )
+        name = replace(name, names=(("stored", function),))
         if given[0] is not None:  # PostgreSQL resolves an untyped literal when it parses.
-            name = following_session(context, name, resolve.__name__, partial(partial, resolve))
+            name = following_session(context, name, partial(partial, resolve))
         return replace(call, args=(name, *call.args[1:]))
     return call
 
 
-def following_session(context: StatementContext, call: Call, label: str, make: Callable[[Names], Any]) -> Call:
-    """Add the `IN_SESSION` function to a call. `make` returns the function for other names, and `label` identifies it."""
+def following_session(context: StatementContext, call: Call, make: Callable[[Names], Any]) -> Call:
+    """Add the `IN_SESSION` function to a call. `make` returns the function for other names."""
     planned, path = call.names[0][1], context.catalog_names.path
-    dictionary = context.catalog_names.dictionary
-    for_path = lru_cache(1)(lambda current: make(Names(dictionary, current)))
 
-    def in_session(*arguments: Any) -> Any:
-        source: Any = object_names.current.get()
-        current = path if source is None else source().names.path
-        return (planned if current == path else for_path(current))(*arguments)
+    def for_dictionary(dictionary: Dictionary) -> Callable[..., Any]:
+        own = planned.at(dictionary) if isinstance(planned, PerDictionary) else planned
+        for_path = lru_cache(1)(lambda current: make(Names(dictionary, current)))
 
-    return replace(call, names=(*call.names, (IN_SESSION, context.made.setdefault(f"{label} in session", in_session))))
+        def in_session(*arguments: Any) -> Any:
+            source: Any = object_names.current.get()
+            current = path if source is None else source().names.path
+            return (own if current == path else for_path(current))(*arguments)
+
+        return in_session
+
+    function = context.per_dictionary(f"{id(planned)} in session", for_dictionary)
+    return replace(call, names=(*call.names, (IN_SESSION, function)))
 
 
 def _current_schema(transaction: Any) -> str | None:

@@ -8,6 +8,7 @@ from exdbsql.engine.query.catalog.readers import CatalogReader
 from exdbsql.engine.query.catalog.relations import SEQUENCE_COLUMNS, is_required
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
+from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source
@@ -21,7 +22,7 @@ from exdbsql.schema.catalogs.declarations import (
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.row_types import row_type, system_columns, system_table
-from exdbsql.schema.model.search_path import ALL_NAMES, Names, note_names
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, OID, SqlType
 
@@ -38,11 +39,12 @@ def new_source(names: Names) -> CatalogSource:
     return BoundSource(names)
 
 
-def catalog_source(context: StatementContext) -> CatalogSource:
+def catalog_source(context: StatementContext) -> PerDictionary[CatalogSource]:
     """The source that all parts of a statement share."""
-    note_names(ALL_NAMES)
-    source: CatalogSource = context.made.get("catalog") or new_source(context.catalog_names)
-    context.made["catalog"] = source
+    path = context.catalog_names.path
+    if "catalog" not in context.made:
+        context.made["catalog"] = PerDictionary(lambda known: new_source(Names(known, path)), context.dictionary)
+    source: PerDictionary[CatalogSource] = context.made["catalog"]
     return source
 
 
@@ -79,15 +81,18 @@ def _declared(stored: str, schema: str | None, name: str) -> SystemRelation | No
 
 def _catalog_scan(binder: "FromBinder", node: syntax.TableRef, alias: str, rel: int, relation: SystemRelation) -> Plan:
     context = binder.context
-    stored, read = context.names.stored(relation), CatalogReader(catalog_source(context), relation)
+    stored, catalog, used = context.names.stored(relation), catalog_source(context), set[int]()
+    read = context.per_dictionary(f"reader {id(used)}", lambda known: CatalogReader(catalog.at(known), relation, used))
     if relation.is_restricted:
         context.requirements.append(Requirement(ObjectKey(relation.kind, stored), "SELECT"))
     source = _add(binder, node, alias, rel, relation.oid, [(one.name, one.type) for one in system_columns(relation)])
-    source.schemas, source.used = (relation.schema,), read.used
+    source.schemas, source.used = (relation.schema,), used
     source.row_type = row_type(table) if (table := system_table(stored)) else None
     if relation.session:  # The use of ``txn.`` tells the planner that the rows depend on the session's state.
         template = "system_rows(txn and txn.given_values.settings)"
-        return _scan(rel, relation.name, len(relation.attributes), read.of_session, template)
+        return _scan(
+            rel, relation.name, len(relation.attributes), CatalogReader(catalog.at(None), relation).of_session, template
+        )
     return _scan(rel, relation.name, len(relation.attributes), read)
 
 

@@ -23,6 +23,7 @@ from exdbsql.engine.query.ir.expressions import (
     ScalarSubquery,
     conjuncts,
 )
+from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.ir.plan import (
     CHILD_FIELDS,
     Filter,
@@ -103,8 +104,9 @@ def _is_tree(node: object) -> bool:
 def _reader(node: object) -> CatalogReader | None:
     """The reader of a scan that could use a key and does not yet."""
     match node:
-        case FunctionScan(calls=(Call(args=(), names=((_, CatalogReader() as reader),)),)) if reader.keys:
-            return reader
+        case FunctionScan(calls=(Call(args=(), names=((_, entry),)),)):
+            reader = entry.at(None) if isinstance(entry, PerDictionary) else entry
+            return reader if isinstance(reader, CatalogReader) and reader.keys else None
     return None
 
 

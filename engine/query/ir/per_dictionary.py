@@ -1,0 +1,41 @@
+"""Lets a plan read the whole dictionary as data, so that DDL does not outdate it.
+
+An entry of `Call.names` may be a `PerDictionary`. Generated code takes its value once, at the start of a run, for the
+dictionary that the session sees then.
+"""
+
+from collections.abc import Callable
+from typing import Any, Generic, TypeVar
+
+from exdbsql.engine.query.ir.expressions import Call
+from exdbsql.engine.query.ir.plan import walk
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.values import object_names
+
+T = TypeVar("T")
+
+
+class PerDictionary(Generic[T]):
+    """A value that is made from a dictionary. The latest one is kept."""
+
+    def __init__(self, make: Callable[[Dictionary], T], dictionary: Dictionary) -> None:
+        self._make, self._latest = make, (dictionary, make(dictionary))
+
+    def at(self, dictionary: Dictionary | None) -> T:
+        """The value for a dictionary. Estimates, which have none, get the latest value."""
+        known, value = self._latest
+        if dictionary is not known and dictionary is not None:
+            self._latest = dictionary, (value := self._make(dictionary))
+        return value
+
+
+def visible_dictionary(transaction: Any) -> Dictionary | None:
+    """The dictionary of the running session, or else that of a transaction."""
+    source: Any = object_names.current.get()
+    found: Dictionary | None = source().names.dictionary if source else transaction and transaction.dictionary
+    return found
+
+
+def reads_dictionary(value: Any) -> bool:
+    """Whether a plan or an expression has a `PerDictionary`."""
+    return any(type(one) is PerDictionary for part in walk(value) if type(part) is Call for _, one in part.names)
