@@ -7,7 +7,7 @@
 
 A shape has one variant per combination of pinned literals, which are those that the plan depends on. These caches are
 valid for one version of the definitions. After DDL, they take over each earlier plan whose dependencies still hold
-(`plan_dependencies`) when it is next needed.
+(`plan_dependencies`) when it is next needed. So do the caches of a session with temporary tables or uncommitted DDL.
 """
 
 from __future__ import annotations
@@ -68,14 +68,24 @@ class Planner:
     """
 
     def __init__(
-        self, catalog: Catalog, user_functions: UserFunctions | None = None, path: SearchPath = DEFAULT_PATH
+        self,
+        catalog: Catalog,
+        user_functions: UserFunctions | None = None,
+        path: SearchPath = DEFAULT_PATH,
+        shared: Planner | None = None,
     ) -> None:
+        self._shared = shared
         self.path = path
         self.user_functions = user_functions or UserFunctions()
         self.catalog = catalog
         self.lasting: LastingShapes[Template] = LastingShapes()
         self.make_room: Callable[[int], None] = lambda size: None
         self._plans: _Plans | None = None
+
+    @property
+    def shared(self) -> Planner:
+        """The planner of the database's own catalog for the same search path and DateStyle. It may be this one."""
+        return self._shared or self
 
     def current(self) -> _Plans:
         """The cache for the definitions in force."""
@@ -101,7 +111,7 @@ class Planner:
         known: Sequence[Variable] = (),
         results: Sequence[SqlType] = (),
     ) -> tuple[Bound, tuple[Variable, ...]]:
-        """Plan a statement of a routine, and return it with the variables that it uses. The plan is not cached.
+        """Plan a statement of a routine, and return it with the variables that it uses.
 
         Its parameters are the rows of each of `tables`, and then the stored values of these variables.
 
@@ -170,6 +180,8 @@ class Planner:
         lasting.clear()  # a plan that a session still holds may refer to these caches
         if plans is not None:
             plans.clear()
+        if self._shared is not None:
+            self._shared.forget()
 
 
 class _Plans:
@@ -184,8 +196,8 @@ class _Plans:
         self.database = database
         self.visible = Names(database.dictionary, planner.path)
         self._states = NameStates(database, self.visible)
-        self._planner = planner
-        self._lasting: LastingShapes[Template] = planner.lasting
+        self._planner = planner.shared
+        self._lasting: LastingShapes[Template] = planner.shared.lasting
         self._texts: dict[str, Bound] = {}
         self._shapes: dict[ShapeKey, Shape[Template]] = {}
         self._list_shapes: dict[ShapeKey, Shape[Template]] = {}
@@ -218,7 +230,14 @@ class _Plans:
         """As :meth:`Planner.prepare_nested`."""
         if _EXPLAIN.match(sql) and (options := read_explain(sql)) is not None:
             return self._explain(sql, options, uses)
-        return Bound(self._compile(Source(sql, uses)).statement, (), sql, self.database.dictionary)
+        key = sql, uses.options()
+        plans = self._shape(key)
+        variants = plans.known[1].copy().items() if plans else ()
+        template = next((one for (answers,), one in variants if uses.adopt(answers)), None)
+        if template is None:  # The answers take the place of a pinned literal.
+            template = Template(self._compile(Source(sql, uses)).statement, (), {0})
+            self._keep(key, template, [uses.answers()], len(sql))
+        return Bound(template.statement, (), sql, self.database.dictionary)
 
     def prepare_any(self, sql: str, given: Given) -> Bound:
         """`prepare` or `prepare_nested`."""
@@ -254,11 +273,15 @@ class _Plans:
         return sample and self._from_sample(key, sample, layout, values, size)
 
     def _look_up(self, key: ShapeKey, values: Sequence[Any]) -> Template | None:
+        plans = self._shape(key)
+        return None if plans is None else plans.find(values)
+
+    def _shape(self, key: ShapeKey) -> Shape[Template] | None:
         plans = self._shapes.get(key) or (self._long_shapes.get(key) if self._long_shapes else None)
         if plans is None and (plans := self._lasting.get(key, self.holds)) is not None:  # from before the last DDL
             make_room(self._shapes, CACHED_SHAPES)
             self._shapes[key] = plans
-        return None if plans is None else plans.find(values)
+        return plans
 
     def _layout(self, key: ShapeKey, shape: tuple[str, ...], types: ParameterTypes) -> Layout | None:
         """A new text is looked up before it is planned, so the last result is kept."""
@@ -304,7 +327,8 @@ class _Plans:
         self._planner.make_room(template.statement.size_bytes)
         plans = self._add(self._shapes, key, template, values, size)
         if size < _LONG_TEXT:
-            self._lasting.add(key, plans)
+            committed = self._planner.current()
+            self._lasting.add(key, plans if committed is self else plans.only(committed.holds))
 
     def _add(
         self,

@@ -76,11 +76,13 @@ class Variables(Protocol):
         on_conflict: what a name means that is also a column: "error", "use_variable" or "use_column".
         row_limit: the number of rows after which a query stops, or None.
         reads_statement_start: whether the statement reads the tables as `txn.statement_start` has them.
+        has_stored_names: whether the names of the body were resolved when the routine was created.
     """
 
     on_conflict: str
     row_limit: int | None = None
     reads_statement_start: bool = False
+    has_stored_names: bool = False
 
     def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
         """The variable that a dotted name begins with, and the number of parts that name it."""

@@ -1,7 +1,7 @@
 """Selects the catalog that a session plans against, looks up its plans, and checks its privileges.
 
 Most sessions use the database's catalog. A session with uncommitted DDL (:mod:`exdbsql.engine.txn.catalogs`) or
-temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog and private plans.
+temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog, and private plans for these objects.
 """
 
 from collections.abc import Callable
@@ -172,17 +172,15 @@ class SessionPlans:
         temporary = self._block.temporary_catalog
         if self._old is not None and self._old.transaction is not transaction:
             self._old, self._block.has_old_tables = None, False
+        shared = self._database.statements.for_path(self.path, self._guard.date_style)
         if private is None and temporary is None and self._old is None:
-            self.catalog, self.statements = (
-                self._engine,
-                self._database.statements.for_path(self.path, self._guard.date_style),
-            )
+            self.catalog, self.statements = self._engine, shared
         else:
             key = self.path, id(private), id(temporary)
             if key not in self._private:  # a routine may switch the role or the search path in each call
                 below = private or self._old or self._engine
                 catalog = below if temporary is None else SessionCatalog(below, temporary)
-                self._private[key] = catalog, self._database.statements.for_catalog(catalog, self.path)
+                self._private[key] = catalog, shared.for_catalog(catalog)
             self.catalog, self.statements = self._private[key]
         # A private catalog does not follow a concurrent REVOKE, so each of its statements is authorized anew.
         identity = self.authorization.identity

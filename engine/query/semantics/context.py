@@ -15,7 +15,6 @@ from exdbsql.engine.query.parser.lexical import Literal, read_number, reader_of
 from exdbsql.engine.query.parser.literal_lists import ConstantList, Layout
 from exdbsql.engine.query.semantics.name_input import read_names
 from exdbsql.engine.query.semantics.name_log import NameLog
-from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall, Variable
 from exdbsql.schema import sqlstate
@@ -154,7 +153,7 @@ class StatementContext:
         context.placeholders.count = len(context.slots)
         for variable in variables.uses:
             context.variable(variable)
-        if isinstance(arguments := variables.variables, SqlArguments) and arguments.has_stored_names:
+        if variables.variables.has_stored_names:
             context.use_stored_names()
         return context
 

@@ -16,11 +16,7 @@ def body_statements(routine: Routine) -> list[StatementText]:
 
 
 class SqlArguments(Variables):
-    """The inputs of a call as `Variables`. Their keys are their positions.
-
-    Attributes:
-        has_stored_names: whether the names of the body were resolved when the routine was created.
-    """
+    """The inputs of a call as `Variables`. Their keys are their positions."""
 
     on_conflict = "use_column"
 

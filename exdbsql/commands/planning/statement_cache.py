@@ -310,13 +310,15 @@ class StatementCache:
         budget: CacheBudget,
         user_functions: UserFunctions | None = None,
         path: SearchPath = DEFAULT_PATH,
+        shared: Planner | None = None,
     ) -> None:
         self.path, self._budget = path, budget
         self._other_paths: dict[tuple[SearchPath, DateStyle], StatementCache] = {}
         self._in_use: WeakValueDictionary[tuple[SearchPath, DateStyle], StatementCache] = WeakValueDictionary()
+        self._origin: StatementCache | None = None  # keeps the shared cache in `_in_use`
         self._catalog = catalog
         self.user_functions = user_functions or UserFunctions()
-        self._planner = Planner(catalog, self.user_functions, path)
+        self._planner = Planner(catalog, self.user_functions, path, shared)
         self._planner.make_room = budget.add_plan
         self.planned: dict[str, PlannedStatement] = {}
         self._authorized: dict[object, dict[str, PlannedStatement]] = {}
@@ -388,16 +390,18 @@ class StatementCache:
 
     @property
     def planner(self) -> Planner:
-        """Plans the statements of routines, which keep their plans themselves."""
+        """Plans the statements of routines."""
         return self._planner
 
     def _keep(self, cache: dict[str, Any], sql: str, entry: object, literals: int = 0) -> None:
         self._budget.add_text(_ENTRY_BYTES + 2 * getsizeof(sql) + _LITERAL_BYTES * literals)
         _remember(cache, sql, entry)
 
-    def for_catalog(self, catalog: Catalog, path: SearchPath) -> "StatementCache":
-        """A new cache within the same budget."""
-        return StatementCache(catalog, self._budget, self.user_functions, path)
+    def for_catalog(self, catalog: Catalog) -> "StatementCache":
+        """A cache for a session's private catalog. It shares the plans that are valid for both catalogs."""
+        made = StatementCache(catalog, self._budget, self.user_functions, self.path, self._planner)
+        made._origin = self
+        return made
 
     def for_path(self, path: SearchPath, style: DateStyle = DEFAULT) -> "StatementCache":
         """The cache that the sessions with a search path and a DateStyle, which includes the time zone, share."""
@@ -405,7 +409,7 @@ class StatementCache:
             return self
         found = self._in_use.get(key := (path, style))
         if found is None:
-            found = self._in_use.setdefault(key, self.for_catalog(self._catalog, path))
+            found = self._in_use.setdefault(key, StatementCache(self._catalog, self._budget, self.user_functions, path))
         _remember(self._other_paths, key, found, _IDLE_PATHS)
         return found
 

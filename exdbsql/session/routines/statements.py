@@ -10,7 +10,6 @@ from exdbsql.commands.planning.procedures import plan_do
 from exdbsql.commands.planning.statement_cache import DefinitionsChanged, PlannedStatement, StatementCache
 from exdbsql.common.result import Shape
 from exdbsql.engine.mvcc.base.versions import Row
-from exdbsql.engine.mvcc.tables.catalog import definitions_in_force
 from exdbsql.engine.query.open_query import OpenQuery
 from exdbsql.engine.query.prepare import Bound
 from exdbsql.engine.query.prepared import record_shape
@@ -71,8 +70,9 @@ class NestedPlan:
         cache, dictionary = plans.statements, plans.catalog.dictionary
         if bound is not None and self._cache is cache and bound.dictionary is dictionary:
             return self.planned
-        if bound and self._cache is cache and bound.statement.dependencies.hold(definitions_in_force(plans.catalog)):
-            bound = bound._replace(dictionary=dictionary)
+        now, has_path = cache.planner.current(), self._cache and self._cache.planner.shared is cache.planner.shared
+        if bound and has_path and now.holds(bound.statement.dependencies):
+            bound = bound._replace(dictionary=now.database.dictionary)
         else:
             bound, self.uses = self._prepare(cache)
         planned = PlannedStatement(bound)
