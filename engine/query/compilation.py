@@ -44,7 +44,7 @@ from exdbsql.engine.query.runtime.row_locks import with_row_locks
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter
 from exdbsql.engine.query.semantics.parameters import converter
-from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
+from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies, recorded_names
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.query.short_statements import has_few_rows, is_restartable, is_short, sequence_demand
 from exdbsql.engine.query.statistics import DatabaseStatistics
@@ -54,7 +54,7 @@ from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_tree import with_partitions
-from exdbsql.schema.model.search_path import Names, SearchPath, looked_up
+from exdbsql.schema.model.search_path import Names, SearchPath
 from exdbsql.schema.model.table import REPLICATED, Table, TableKind
 from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import TEXT
@@ -98,12 +98,8 @@ class PlanOwner(Protocol):
 
 def compile_source(source: Source, states: NameStates, planner: PlanOwner) -> Template | None:
     """The plan of a text; None for a sample that cannot stand for its statement."""
-    names: set[str] = set()
-    token = looked_up.set(names)
-    try:
+    with recorded_names() as names:
         planned = _plan(source, states.definitions, states.names, planner)
-    finally:
-        looked_up.reset(token)
     placeholders, context, bound, statistics = planned
     if not literal_lists.are_bound(context):
         return None

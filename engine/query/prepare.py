@@ -29,6 +29,7 @@ from exdbsql.engine.query.parser.lexical import lift_literals
 from exdbsql.engine.query.parser.literal_lists import Layout, find_layout
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.prepared import Bound, PreparedStatement, ResultColumn
+from exdbsql.engine.query.semantics.code_cache import CodeCache
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes
 from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
@@ -64,6 +65,7 @@ class Planner:
 
     Attributes:
         lasting: the plans that may outlive DDL.
+        routines: the compiled routines.
         make_room: called with the size of a new plan before it is cached. It may call `forget`.
     """
 
@@ -79,6 +81,7 @@ class Planner:
         self.user_functions = user_functions or UserFunctions()
         self.catalog = catalog
         self.lasting: LastingShapes[Template] = LastingShapes()
+        self.routines = CodeCache(CACHED_SHAPES)
         self.make_room: Callable[[int], None] = lambda size: None
         self._plans: _Plans | None = None
 
@@ -177,6 +180,7 @@ class Planner:
     def forget(self) -> None:
         """Discard all plans, for example after a change to the user-defined functions."""
         lasting, plans, self.lasting, self._plans = self.lasting, self._plans, LastingShapes(), None
+        self.routines = CodeCache(CACHED_SHAPES)
         lasting.clear()  # a plan that a session still holds may refer to these caches
         if plans is not None:
             plans.clear()

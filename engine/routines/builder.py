@@ -8,6 +8,7 @@ known and it depends on no definition. Any other is prepared when it is first re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import field, replace
+from functools import partial
 from typing import Any, NamedTuple
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
@@ -18,14 +19,23 @@ from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import rewrite, walk
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.routines import parts
-from exdbsql.engine.routines.casts import INPUTS, declared_fields, function_of, input_at
-from exdbsql.engine.routines.embedded import Expression
+from exdbsql.engine.routines.casts import INPUTS, Casts, declared_fields, function_of, input_at
+from exdbsql.engine.routines.embedded import Expression, ExpressionCode
 from exdbsql.engine.routines.errors import fail
-from exdbsql.engine.routines.inputs import Environment, Simple, VisibleVariables, bind_simple, field_position, inputs_of
+from exdbsql.engine.routines.inputs import (
+    Environment,
+    Simple,
+    Sites,
+    VisibleVariables,
+    bind_simple,
+    field_position,
+    inputs_of,
+)
 from exdbsql.engine.routines.narrowing import narrowed
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.plpgsql.nodes import Reference, Sql, Variable
 from exdbsql.schema.types.catalog_types import is_vector
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
@@ -66,11 +76,17 @@ class Builder:
         contexts: for each line, the context of an error in it.
         context: the same for the next line.
         is_valid: whether the lines agree with `facts`.
+        host, sites: the variables that hold the host and the `Sites` of a session. No constant may refer to them.
+        makers: what makes each site.
+        variables: those that have a local.
     """
 
-    def __init__(self, environment: Environment, facts: Facts) -> None:
-        self.environment, self.facts = environment, facts
+    def __init__(self, environment: Environment, names: Names, facts: Facts) -> None:
+        self.environment, self._names, self.facts = environment, names, facts
         self.module = Module(Definitions(environment.casts.dictionary, {}))
+        self.host, self.sites = self.module.name("host"), self.module.name("sites")
+        self.makers: list[Callable[[Sites], Any]] = []
+        self.variables: set[Variable] = set()
         self.lines: list[str] = []
         self.contexts: list[str] = []
         self.context = ""
@@ -106,6 +122,11 @@ class Builder:
         """The source of any object."""
         return self.module.constant(value)
 
+    def site(self, make: Callable[..., Any], **options: Any) -> str:
+        """The source of an object that each session makes from its `Sites`."""
+        self.makers.append(partial(make, **options))
+        return f"{self.sites}[{len(self.makers) - 1}]"
+
     def call(self, function: Callable[..., Any], *arguments: str) -> str:
         """The source of a call."""
         return f"{self.constant(function)}({', '.join(arguments)})"
@@ -125,6 +146,7 @@ class Builder:
 
     def local(self, variable: Variable) -> str:
         """The identifier of a variable."""
+        self.variables.add(variable)
         return self.module.name_for(variable, variable.name)
 
     def held(self, variable: Variable) -> Code:
@@ -199,7 +221,7 @@ class Builder:
 
     def store_part(self, variable: Variable, typed: str, path: Sequence[str]) -> None:
         """Assign a `Typed` value to a part of a variable whose type is found at run time."""
-        casts, whole = self.constant(self.environment.casts), Reference(variable)
+        casts, whole = self.site(_current_casts), Reference(variable)
         new = self.call(parts.assigned, casts, "txn", self.constant(variable), self.read(whole).source, typed, *path)
         self.store(whole, Code(new, not variable.is_row))
 
@@ -261,7 +283,7 @@ class Builder:
                 environment = self.environment
                 variables = VisibleVariables(sql, environment.on_conflict)
                 with suppress(Error):  # It is an error only if the expression is reached.
-                    simple = bind_simple(sql, variables, environment.host.names(), declared)
+                    simple = bind_simple(sql, variables, self._names, declared)
                     if simple is not None and _may_be_inlined(simple):
                         self.facts.bound[sql] = simple
         return self.facts.bound[sql]
@@ -269,8 +291,8 @@ class Builder:
     def _expression(self, sql: Sql, declared: SqlType | None, mode: str) -> Code:
         simple = self._bound(sql, declared)
         if simple is None:
-            site = Expression(self.environment, sql, declared)
-            return Code(f"{self.constant(site)}.run(txn, {self.inputs(sql)})", declared is not None)
+            site = self.site(Expression, code=ExpressionCode(self.environment.casts, sql, declared))
+            return Code(f"{site}.run(txn, {self.inputs(sql)})", declared is not None)
         return self._inlined(sql, simple, simple.expr, declared, mode)
 
     def _inlined(self, sql: Sql, simple: Simple, whole: Expr, declared: SqlType | None, mode: str = "value") -> Code:
@@ -317,6 +339,11 @@ class Builder:
 def tuple_of(sources: Sequence[str]) -> str:
     """The source of a tuple."""
     return f"({''.join(f'{source}, ' for source in sources)})"
+
+
+def _current_casts(sites: Sites) -> Casts:
+    """A field of a ``record`` may have a domain that the routine does not depend on."""
+    return Casts(sites.host.names().dictionary)
 
 
 def _may_be_inlined(simple: Simple) -> bool:

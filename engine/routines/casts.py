@@ -1,6 +1,7 @@
 """Converts values as PL/pgSQL assigns them: by an assignment cast if there is one, and otherwise through their text."""
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.base.versions import Row
@@ -14,7 +15,7 @@ from exdbsql.engine.query.ir.expressions import Call, Column, Expr, null
 from exdbsql.engine.txn.routine_host import Columns
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.composite_types import Composite
 from exdbsql.schema.types.domain_types import base_and_domain
@@ -72,6 +73,15 @@ class Casts:
             value = convert(value, target)
             value = value if target == target.unconstrained else apply_modifiers(value, target, explicit=False)
         return value if domain is None else domain_casts.checked(self.dictionary, domain, value)
+
+    def note_domains(self, declared: SqlType) -> None:
+        """Look up the names that a later conversion to a type needs, so that the routine depends on them."""
+        kind, domain = base_and_domain(declared)
+        if domain is not None:
+            with suppress(Error):  # The conversion reports it.
+                domain_casts.checked(self.dictionary, domain, input_at(0, kind))
+        for part in [declared.element] if declared.element else declared_fields(kind.element or kind):
+            self.note_domains(part)
 
     def function(self, source: SqlType, declared: SqlType | None) -> RowFunction | None:
         """The function that converts the only field of a row, or None if nothing changes."""

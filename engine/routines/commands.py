@@ -30,7 +30,7 @@ class Commands:
     def __init__(self, builder: Builder, found: nodes.Variable) -> None:
         self.builder, self._found = builder, found
         self.environment = builder.environment
-        self.host = builder.constant(self.environment.host)
+        self.host = builder.host
         self.error: str | None = None
 
     # shared parts
@@ -45,11 +45,11 @@ class Commands:
         """Source that runs a query. As in PostgreSQL, `row_limit` does not apply to EXECUTE."""
         builder = self.builder
         if isinstance(query, nodes.Sql):
-            embedded = Embedded(self.environment, query, finish, row_limit)
-            return f"{builder.constant(embedded)}.run(txn, {builder.inputs(query)})"
+            embedded = builder.site(Embedded, sql=query, finish=finish, row_limit=row_limit)
+            return f"{embedded}.run(txn, {builder.inputs(query)})"
         inputs = [builder.value(query.command, TEXT).source, *map(self.typed, query.using)]
-        dynamic = Dynamic(self.environment, query, finish, may_have_several)
-        return f"{builder.constant(dynamic)}.run(txn, {tuple_of(inputs)})"
+        dynamic = builder.site(Dynamic, node=query, finish=finish, may_have_several=may_have_several)
+        return f"{dynamic}.run(txn, {tuple_of(inputs)})"
 
     def typed(self, sql: nodes.Sql | None) -> str:
         """The source of an expression as `Typed`."""

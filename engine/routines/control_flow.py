@@ -169,8 +169,7 @@ class ControlFlow:
         self._loops.append((label, {}))
         with self._builder.block(head):
             if label.is_loop:
-                is_counted = getattr(self._builder.environment.host, "counts_steps", False)
-                self._builder.add("txn.count_step()" if is_counted else YIELD_LINE)
+                self._builder.add("txn.count_step()" if self._builder.environment.counts_steps else YIELD_LINE)
             yield
 
     def _pass_on(self) -> None:

@@ -11,9 +11,18 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.engine.query.ir.expressions import Call, Expr, Param
 from exdbsql.engine.query.ir.plan import rewrite
-from exdbsql.engine.routines.casts import RowFunction, function_of, input_at
+from exdbsql.engine.query.semantics.code_cache import CodeCache
+from exdbsql.engine.routines.casts import Casts, RowFunction, function_of, input_at
 from exdbsql.engine.routines.errors import add_context, fail
-from exdbsql.engine.routines.inputs import Environment, Key, Parameters, VisibleVariables, bind_simple, inputs_of
+from exdbsql.engine.routines.inputs import (
+    Key,
+    Parameters,
+    Simple,
+    Sites,
+    VisibleVariables,
+    bind_simple,
+    inputs_of,
+)
 from exdbsql.engine.routines.narrowing import narrowed
 from exdbsql.engine.routines.results import Finish, Loop, ResultRows, SingleValue
 from exdbsql.engine.txn.routine_host import Variable, Variables
@@ -21,6 +30,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.statements import first_keywords, split_statements
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Sql
 from exdbsql.schema.plpgsql.source import SELECT
@@ -40,8 +50,8 @@ class Embedded:
     Without `finish` it is not run. The result is then the prepared statement with its values.
     """
 
-    def __init__(self, environment: Environment, sql: Sql, finish: Finish | None, row_limit: int | None = None) -> None:
-        self._environment, self._sql, self._finish, self._row_limit = environment, sql, finish, row_limit
+    def __init__(self, sites: Sites, sql: Sql, finish: Finish | None, row_limit: int | None = None) -> None:
+        self._sites, self._sql, self._finish, self._row_limit = sites, sql, finish, row_limit
         self._records = [at for at, one in enumerate(inputs_of(sql)) if one.variable.is_dynamic]
         self._by_shapes: dict[tuple[Shape | None, ...], RowFunction] = {}
         self.run: RowFunction = self._select
@@ -51,7 +61,7 @@ class Embedded:
         function = self._by_shapes.get(shapes)
         if function is None:
             try:
-                function = self._prepared(VisibleVariables(self._sql, self._environment.on_conflict, shapes))
+                function = self._prepared(VisibleVariables(self._sql, self._sites.environment.on_conflict, shapes))
             except Error as error:
                 _attribute(error, self._sql.text, self._sql.shown)
                 raise
@@ -63,26 +73,29 @@ class Embedded:
 
     def _prepared(self, variables: VisibleVariables) -> RowFunction:
         variables.row_limit = self._row_limit
-        return _statement(self._environment, self._sql.text, variables, self._sql.shown, self._finish)
+        return _statement(self._sites, self._sql.text, variables, self._sql.shown, self._finish)
 
 
-class Expression(Embedded):
-    """An expression that is not part of the routine's own code. The type None gives its value as `Typed`."""
+class ExpressionCode:
+    """What all sessions share of an `Expression`. The type None gives its value as `Typed`."""
 
-    def __init__(self, environment: Environment, sql: Sql, declared: SqlType | None) -> None:
-        super().__init__(environment, sql, SingleValue(environment.casts, declared, sql))
-        self._declared = declared
+    def __init__(self, casts: Casts, sql: Sql, declared: SqlType | None) -> None:
+        self.sql, self.finish = sql, SingleValue(casts, declared, sql)
+        self._casts, self._declared, self._cache = casts, declared, CodeCache(_MAX_PREPARED)
 
-    def _prepared(self, variables: VisibleVariables) -> RowFunction:
-        environment, sql, names = self._environment, self._sql, self._environment.host.names()
+    def get(self, variables: VisibleVariables, names: Names) -> tuple[Simple | None, RowFunction | None]:
+        """The bound expression if it reads no table, and its function if it needs no statement."""
+        return self._cache.get(tuple(variables.shapes.values()), names, lambda: self._compiled(variables, names))
+
+    def _compiled(self, variables: VisibleVariables, names: Names) -> tuple[Simple | None, RowFunction | None]:
         try:
-            simple = bind_simple(sql, variables, names, self._declared)
+            simple = bind_simple(self.sql, variables, names, self._declared)
         except Error as error:
             if error.sqlstate != sqlstate.UNDEFINED_FUNCTION:  # The session also knows the functions in Python.
                 raise
             simple = None
         if simple is None or simple.needs_statement:
-            return _statement(environment, sql.text, variables, sql.shown if simple is None else "", self._finish)
+            return simple, None
         keys: list[Key] = [variable.key for variable in simple.uses]
 
         def from_inputs(expr: Expr) -> Expr | None:
@@ -93,14 +106,28 @@ class Expression(Embedded):
                 return input_at(position, expr.type)
             return Call(expr.type, True, "field", f"{{0}}.values[{field}]", (input_at(position, expr.type, False),))
 
-        value = environment.casts.expression(rewrite(simple.expr, from_inputs), self._declared)
-        function = function_of(narrowed(value, ()).expr, names.dictionary)
+        value = self._casts.expression(rewrite(simple.expr, from_inputs), self._declared)
+        return simple, function_of(narrowed(value, ()).expr, names.dictionary)
+
+
+class Expression(Embedded):
+    """An expression that is not part of the routine's own code."""
+
+    def __init__(self, sites: Sites, code: ExpressionCode) -> None:
+        super().__init__(sites, code.sql, code.finish)
+        self._code = code
+
+    def _prepared(self, variables: VisibleVariables) -> RowFunction:
+        sites, sql, names = self._sites, self._sql, self._sites.host.names()
+        simple, function = self._code.get(variables, names)
+        if simple is None or function is None:
+            return _statement(sites, sql.text, variables, sql.shown if simple is None else "", self._finish)
         if simple.is_independent:
-            return function if keys else _with_context(function, sql.shown)
-        environment.host.prepare(sql.text, variables, read_only=environment.is_read_only)  # checks the privileges
+            return function if simple.uses else _with_context(function, sql.shown)
+        sites.host.prepare(sql.text, variables, read_only=sites.environment.is_read_only)  # checks the privileges
 
         def while_current(txn: Transaction, inputs: Row) -> Any:
-            now = environment.host.names()
+            now = sites.host.names()
             if now.dictionary is names.dictionary and (now.path is names.path or now.path == names.path):
                 return function(txn, inputs)
             self._by_shapes.clear()
@@ -112,10 +139,8 @@ class Expression(Embedded):
 class Dynamic:
     """EXECUTE. The inputs of `run` are the text, and then the `Typed` values after USING."""
 
-    def __init__(
-        self, environment: Environment, node: nodes.Dynamic, finish: Finish | None, may_have_several: bool
-    ) -> None:
-        self._environment, self._finish, self._may_have_several = environment, finish, may_have_several
+    def __init__(self, sites: Sites, node: nodes.Dynamic, finish: Finish | None, may_have_several: bool) -> None:
+        self._sites, self._finish, self._may_have_several = sites, finish, may_have_several
         self._node = node
         self._prepared: dict[tuple[Any, ...], RowFunction] = {}
 
@@ -140,7 +165,7 @@ class Dynamic:
             for part in parts[:-1]:
                 self._prepare(part, text, types, lambda *_: None)(txn, values)
             function = self._prepare(parts[-1], text, types, self._finish)
-            self._environment.check_command(self._node, parts[-1])
+            self._sites.check_command(self._node, parts[-1])
             if len(parts) == 1:
                 _keep(self._prepared, (text, types), function)
         return function(txn, values)
@@ -149,7 +174,7 @@ class Dynamic:
         shown = f'SQL statement "{text}"'
         try:
             function = (
-                None if _is_select_into(part) else _statement(self._environment, part, Parameters(types), shown, finish)
+                None if _is_select_into(part) else _statement(self._sites, part, Parameters(types), shown, finish)
             )
         except Error as error:
             _attribute(error, part, shown)
@@ -160,11 +185,9 @@ class Dynamic:
         return function
 
 
-def _statement(
-    environment: Environment, text: str, variables: Variables, shown: str, finish: Finish | None
-) -> RowFunction:
+def _statement(sites: Sites, text: str, variables: Variables, shown: str, finish: Finish | None) -> RowFunction:
     is_dynamic = isinstance(variables, Parameters)
-    statement = environment.host.prepare(text, variables, read_only=environment.is_read_only, is_dynamic=is_dynamic)
+    statement = sites.host.prepare(text, variables, read_only=sites.environment.is_read_only, is_dynamic=is_dynamic)
     uses, pick = statement.uses, _picker(statement.uses)
     is_part_of_statement, is_loop = isinstance(finish, ResultRows), isinstance(finish, Loop)
 
@@ -176,7 +199,7 @@ def _statement(
         if finish is None:
             return statement, values
         try:
-            outcome = environment.host.loop_rows(txn, statement, values) if is_loop else statement.run(txn, values)
+            outcome = sites.host.loop_rows(txn, statement, values) if is_loop else statement.run(txn, values)
             if is_part_of_statement:
                 return finish(txn, statement, outcome, values)
         except Error as error:

@@ -1,17 +1,18 @@
 """Gives embedded SQL the variables that it names, and binds the expressions that need no statement."""
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from exdbsql.engine.query.binder.routines.simple_expressions import bind_expression
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.per_dictionary import reads_dictionary
+from exdbsql.engine.query.semantics.plan_dependencies import recorded_names
 from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.txn.routine_host import RoutineHost, Variable, Variables
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.model.search_path import ALL_NAMES, Names, looked_up
+from exdbsql.schema.model.search_path import ALL_NAMES, Names
 from exdbsql.schema.plpgsql import nodes
 from exdbsql.schema.plpgsql.nodes import Reference
 from exdbsql.schema.types.domain_types import base_and_domain
@@ -21,15 +22,34 @@ from exdbsql.schema.values.record import Shape
 
 @lazy_dataclass(frozen=True)
 class Environment:
-    """What the statements of one compiled routine share. `check_command` gets each new text of an EXECUTE."""
+    """What the statements of one compiled routine share, in all sessions."""
 
-    host: RoutineHost
     casts: Casts
     program: nodes.Program
     is_read_only: bool
     on_conflict: str
     prints_strict_parameters: bool
-    check_command: Callable[[nodes.Dynamic, str], None]
+    counts_steps: bool
+
+
+class Sites(dict[int, Any]):
+    """The parts of a compiled routine that belong to one session, by number. Each is made when it is first reached.
+
+    Attributes:
+        check_command: gets each new text of an EXECUTE.
+    """
+
+    def __init__(
+        self,
+        makers: Sequence[Callable[["Sites"], Any]],
+        environment: Environment,
+        host: RoutineHost,
+        check_command: Callable[[nodes.Dynamic, str], None],
+    ) -> None:
+        self._makers, self.environment, self.host, self.check_command = makers, environment, host, check_command
+
+    def __missing__(self, number: int) -> Any:
+        return self.setdefault(number, self._makers[number](self))
 
 
 class Key(NamedTuple):
@@ -68,7 +88,7 @@ class VisibleVariables(Variables):
         self.on_conflict = on_conflict
         self._scope, inputs = sql.scope, inputs_of(sql)
         self._positions = {one: at for at, one in enumerate(inputs)}
-        self._shapes = dict(zip((one.variable for one in inputs if one.variable.is_dynamic), shapes, strict=True))
+        self.shapes = dict(zip((one.variable for one in inputs if one.variable.is_dynamic), shapes, strict=True))
 
     def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
         found = self._scope.find(parts)
@@ -82,7 +102,7 @@ class VisibleVariables(Variables):
         position, kind = self._positions.get(Reference(variable)), variable.type
         if position is None:
             return None
-        if (shape := self._shapes.get(variable)) is not None:
+        if (shape := self.shapes.get(variable)) is not None:
             if name in shape.names:
                 at = shape.names.index(name)
                 return Variable(
@@ -131,12 +151,8 @@ class Simple(NamedTuple):
 def bind_simple(sql: nodes.Sql, variables: VisibleVariables, names: Names, declared: SqlType | None) -> Simple | None:
     """Bind an expression if it reads no table. An untyped literal gets the type `declared`."""
     target = declared and base_and_domain(declared)[0].unconstrained
-    needed: set[str] = set()
-    token = looked_up.set(needed)
-    try:
+    with recorded_names() as needed:
         bound = bind_expression(sql.text, variables, names, None, None if target == RECORD else target)
-    finally:
-        looked_up.reset(token)
     if bound is None:
         return None
     known = names.dictionary

@@ -1,13 +1,14 @@
 """Compiles and validates routines, trigger functions and DO blocks in PL/pgSQL.
 
-A body in PL/pgSQL becomes one Python function. It keeps prepared statements of its host, so it belongs to one session.
-It is valid for the types and the search path under which it was compiled.
+A body in PL/pgSQL becomes one Python function, whose code all sessions share (`RoutineHost.shared`). A session links
+it to its own host and `Sites`, which hold the prepared statements. It links it again after any DDL.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from decimal import getcontext
+from functools import partial
 from itertools import count
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.binder.routines.declared_types import DeclaredTypes
 from exdbsql.engine.query.binder.row_types import routine_type
@@ -17,7 +18,7 @@ from exdbsql.engine.routines.builder import Builder, Code, Facts
 from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.routines.commands import ROW_COUNT, Commands
 from exdbsql.engine.routines.control_flow import JUMP, ControlFlow
-from exdbsql.engine.routines.inputs import Environment
+from exdbsql.engine.routines.inputs import Environment, Sites
 from exdbsql.engine.routines.returns import RESULTS, Result, Returns
 from exdbsql.engine.routines.validation import check_row_versions, check_signature, check_syntax, positions_in
 from exdbsql.engine.txn.routine_host import RoutineCall, RoutineFunction, RoutineHost, TriggerCall, TriggerFunction
@@ -43,6 +44,8 @@ Setting = Callable[[str], str]
 _DEFAULTS: Final = {"plpgsql.variable_conflict": "error", "plpgsql.print_strict_params": "off"}
 _INLINE: Final = Routine("inline_code_block", "procedure", language="plpgsql")
 _OPTIMISTIC_PASSES: Final = 4
+_CODE_BYTES: Final = 20_000
+_CHARACTER_BYTES: Final = 50
 _TRIGGER_VARIABLES: Final = {
     "tg_name": NAME,
     "tg_when": TEXT,
@@ -57,37 +60,70 @@ _TRIGGER_VARIABLES: Final = {
 }
 
 
+class _Options(NamedTuple):
+    """What the code depends on in a session, besides names. A body can override the first two."""
+
+    variable_conflict: str
+    print_strict_params: str
+    counts_steps: bool
+
+
+class _Compiled(NamedTuple):
+    """The code of a body. It refers to no session."""
+
+    routine: Routine
+    body: str
+    environment: Environment
+    makers: Sequence[Callable[[Sites], Any]]
+    function_for: Callable[[RoutineHost, Sites], Callable[..., Any]]
+
+    def link(self, host: RoutineHost) -> Callable[..., Any]:
+        """The function for a session and its present definitions."""
+        check_command = check_row_versions(host, self.routine, self.body, self.environment.program.block)
+        return self.function_for(host, Sites(self.makers, self.environment, host, check_command))
+
+
 def compile_routine(call: RoutineCall, host: RoutineHost, setting: Setting | None) -> RoutineFunction:
     """Compile a function or procedure for the types of one call."""
     routine = call.routine
     if routine.result == TRIGGER.name:
         context = compilation_context(bare_name(routine.name), 1)
         raise NotSupportedError("trigger functions can only be called as triggers", context=context)
-    frame = _Frame(routine, call.argument_types, call.result_type)
+    return _linked(call, routine, partial(_routine_frame, call), host, setting or _DEFAULTS.__getitem__)
+
+
+def _routine_frame(call: RoutineCall) -> "_Frame":
+    frame = _Frame(call.routine, call.argument_types, call.result_type)
     frame.heading = frame.heading._replace(collation=call.collation)
     for variable in (*frame.inputs, *frame.initial):
         variable.collation = call.collation_of(variable.declared)
-    return frame.compile(routine.body, host, setting or _DEFAULTS.__getitem__, _title(routine, host.names()))
+    return frame
 
 
 def compile_block(body: str, host: RoutineHost, setting: Setting) -> Callable[[Transaction], object]:
     """Compile the body of DO."""
     frame = _Frame(_INLINE, (), VOID)
     frame.heading = frame.heading._replace(is_procedure=False)
-    return frame.compile(body, host, setting, _INLINE.name, check_syntax)
+    return frame.compile(body, host.names(), _options(host, setting), _INLINE.name, check_syntax).link(host)
 
 
 def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> TriggerFunction:
     """Compile the function of a trigger for one relation and event."""
     trigger, names = call.trigger, host.names()
     routine = next(one for one in names.dictionary.routines[trigger.function] if not one.inputs)
+    oid = names.dictionary.oid_of.relation(trigger.relation)
+    return _linked((call, routine, oid), routine, partial(_trigger_frame, call, routine, oid), host, setting)
+
+
+def _trigger_frame(call: TriggerCall, routine: Routine, oid: int) -> "_Frame":
+    trigger = call.trigger
     _, schema, table = split_name(trigger.relation)
     values = {
         "tg_name": trigger.name,
         "tg_when": trigger.timing,
         "tg_level": "ROW" if trigger.for_each_row else "STATEMENT",
         "tg_op": call.event,
-        "tg_relid": names.dictionary.oid_of.relation(trigger.relation),
+        "tg_relid": oid,
         "tg_relname": table,
         "tg_table_name": table,
         "tg_table_schema": schema,
@@ -99,7 +135,24 @@ def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> T
     old, new = frame.inputs
     if trigger.for_each_row:
         frame.present = {"INSERT": [new], "UPDATE": [old, new], "DELETE": [old]}[call.event]
-    return frame.compile(routine.body, host, setting, _title(routine, names))
+    return frame
+
+
+def _linked(
+    key: Hashable, routine: Routine, frame: Callable[[], "_Frame"], host: RoutineHost, setting: Setting
+) -> Callable[..., Any]:
+    """The function for a session. `key` identifies the frame."""
+    options = _options(host, setting)
+
+    def compiled(names: Names) -> _Compiled:
+        return frame().compile(routine.body, names, options, _title(routine, names))
+
+    return host.shared((key, options), _CODE_BYTES + _CHARACTER_BYTES * len(routine.body), compiled).link(host)
+
+
+def _options(host: RoutineHost, setting: Setting) -> _Options:
+    conflict, prints = map(setting, _DEFAULTS)
+    return _Options(conflict, prints, getattr(host, "counts_steps", False))
 
 
 def validate_routine(routine: Routine, names: Names, statement: str) -> None:
@@ -167,28 +220,28 @@ class _Frame:
         )
 
     def compile(
-        self, body: str, host: RoutineHost, setting: Setting, title: str, check: Callable[[str], None] | None = None
-    ) -> Callable[..., Any]:
-        names = host.names()
+        self, body: str, names: Names, options: _Options, title: str, check: Callable[[str], None] | None = None
+    ) -> _Compiled:
         with positions_in("", body):
             program = parse_body(body, self.heading, DeclaredTypes(names), check)
-        on_conflict, prints = (
-            program.options.get(name.removeprefix("plpgsql.")) or setting(name) for name in _DEFAULTS
-        )
-        is_read_only = self.routine.volatility != "volatile"
-        check_command = check_row_versions(host, self.routine, body, program.block)
-        environment = Environment(
-            host, Casts(names.dictionary), program, is_read_only, on_conflict, prints == "on", check_command
-        )
+        on_conflict = program.options.get("variable_conflict") or options.variable_conflict
+        prints = program.options.get("print_strict_params") or options.print_strict_params
+        casts, is_read_only = Casts(names.dictionary), self.routine.volatility != "volatile"
+        environment = Environment(casts, program, is_read_only, on_conflict, prints == "on", options.counts_steps)
         facts = Facts()
         for passes in count():
             facts.is_pessimistic = passes >= _OPTIMISTIC_PASSES
-            builder = Builder(environment, facts)
-            self._generate(builder, f"PL/pgSQL function {title}")
+            builder = Builder(environment, names, facts)
+            with builder.block(f"def link({builder.host}, {builder.sites})"):
+                self._generate(builder, f"PL/pgSQL function {title}")
+                builder.add("return routine")
             if builder.is_valid:
                 break
+        for declared in {self.result.type, *(variable.declared for variable in builder.variables)}:
+            casts.note_domains(declared)
         fixed = {"getcontext": getcontext, "NumericContext": NumericContext, "Error": Error}
-        return builder.module.function("routine", builder.lines, **fixed, **{errors.CONTEXTS: builder.contexts})
+        link = builder.module.function("link", builder.lines, **fixed, **{errors.CONTEXTS: builder.contexts})
+        return _Compiled(self.routine, body, environment, builder.makers, link)
 
     def _generate(self, builder: Builder, title: str) -> None:
         program, commands = builder.environment.program, Commands(builder, self.found)

@@ -7,9 +7,9 @@ and session state are refused, and counts limit its loops and calls.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from types import SimpleNamespace
-from typing import Any, Final, NoReturn, cast
+from typing import Any, Final, NoReturn, TypeVar, cast
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.definitions.index_routines import reachable
@@ -30,6 +30,8 @@ from exdbsql.schema.model.routines import Routine
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.syntax.parse import is_utility
 from exdbsql.schema.values.date_style import ISO_ONLY
+
+T = TypeVar("T")
 
 MAX_STEPS: Final = 1_000_000
 """The iterations of loops and the calls for one value."""
@@ -107,6 +109,9 @@ class _Host:
 
     def names(self) -> Names:
         return self._planner.current().visible
+
+    def shared(self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
+        return compiled(self.names())
 
     def prepare(self, sql: str, variables: Variables, **options: Any) -> _Statement:
         if is_utility(sql) or first_keywords(sql, 1) == ("CALL",):

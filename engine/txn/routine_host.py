@@ -4,9 +4,9 @@ A statement asks the host for the compiled form of a routine or trigger. That fu
 the host, which runs them through the statement pipeline. Generated code finds the host in ``txn.given_values.host``.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.schema.base.notices import Notice
@@ -20,6 +20,8 @@ from exdbsql.schema.values.record import Shape
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
+
+T = TypeVar("T")
 
 
 class RoutineCall(NamedTuple):
@@ -144,6 +146,10 @@ class RoutineHost(Protocol):
 
     def transaction(self, txn: "Transaction") -> "Transaction":
         """The transaction in which a routine goes on after a CALL, DO or SET TRANSACTION, which may have ended `txn`."""
+        ...
+
+    def shared(self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
+        """Compile code that refers to no session, unless a session with the same role and search path has done so."""
         ...
 
     def prepare(

@@ -7,6 +7,7 @@ The system catalogs are data, and no dependency (:mod:`exdbsql.engine.query.ir.p
 """
 
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from typing import TypeVar
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions
@@ -15,10 +16,22 @@ from exdbsql.schema.model.access import SUPERUSER, VIEW_OPTIONS, ObjectKey, sche
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.partition_references import keys_from_rows, keys_to_rows
 from exdbsql.schema.model.partition_tree import ancestors_of, partitions_of, subtree_of
-from exdbsql.schema.model.search_path import ALL_NAMES, Names
+from exdbsql.schema.model.search_path import ALL_NAMES, Names, looked_up, note_names
 from exdbsql.schema.model.table import ONLY_CHECKS
 
 T = TypeVar("T")
+
+
+@contextmanager
+def recorded_names() -> Iterator[set[str]]:
+    """Collect the stored names that are looked up meanwhile. An enclosing recording gets them too."""
+    names: set[str] = set()
+    token = looked_up.set(names)
+    try:
+        yield names
+    finally:
+        looked_up.reset(token)
+        note_names(*names)
 
 
 class NameStates:
@@ -55,7 +68,7 @@ class PlanDependencies:
 
     Args:
         states: those of the definitions and the search path that the plan was made for.
-        looked_up: the stored names that binding looked up.
+        recorded: the stored names that binding looked up.
         changed: the tables that the plan changes, each with whether it may update or delete rows.
 
     Attributes:
@@ -66,11 +79,11 @@ class PlanDependencies:
 
     __slots__ = ("_indexes", "_path", "_states", "_stores", "_visible", "definitions", "is_general")
 
-    def __init__(self, states: NameStates, looked_up: set[str], changed: Iterable[tuple[str, bool]]) -> None:
+    def __init__(self, states: NameStates, recorded: set[str], changed: Iterable[tuple[str, bool]]) -> None:
         dictionary, tables = states.definitions.dictionary, states.definitions.tables
-        self.is_general = ALL_NAMES in looked_up
+        self.is_general = ALL_NAMES in recorded
         linked = (name for table, removes in changed for name in _linked(dictionary, table, removes=removes))
-        needed = set(linked).union(*map(states.with_references, looked_up))
+        needed = set(linked).union(*map(states.with_references, recorded))
         needed.update(*map(states.with_references, _relatives(dictionary, needed)))
         self._path = states.names.path
         self._visible = states.visible

@@ -15,7 +15,7 @@ _KEPT_PATHS: Final = 8
 
 
 class SessionFunction:
-    """A routine of one session. It is compiled again when the definitions, the search path or the role have changed.
+    """A routine of one session. It is linked again when the definitions, the search path or the role have changed.
 
     Args:
         owner: returns the role of a routine with SECURITY DEFINER.

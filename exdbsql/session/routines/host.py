@@ -1,11 +1,11 @@
 """The :class:`~exdbsql.engine.txn.routine_host.RoutineHost` of a session."""
 
 import itertools
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from decimal import Overflow
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from exdbsql.commands.cursor_keys import KeyedQuery
 from exdbsql.commands.declared_cursors import (
@@ -63,6 +63,8 @@ from exdbsql.session.routines.non_volatile import NonVolatilePlan
 from exdbsql.session.routines.statements import NestedPlan
 from exdbsql.session.routines.utilities import NestedUtility, record_of
 from exdbsql.session.transactions.commits import Committer
+
+T = TypeVar("T")
 
 _KEPT_FUNCTIONS: Final = 1000
 
@@ -171,6 +173,16 @@ class SessionHost:
     def names(self) -> Names:
         """The session's definitions and search path."""
         return self.session.names
+
+    def shared(self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
+        """Compile code, unless a session with the same role and search path has done so."""
+        planner, names = self.session.plans.statements.planner.shared, self.names()
+
+        def counted() -> T:
+            planner.make_room(size_bytes)
+            return compiled(names)
+
+        return planner.routines.get(key, names, counted)
 
     def prepare(
         self,

@@ -183,3 +183,31 @@ def test_planning_ends_beside_continuous_ddl(con, database, monkeypatch, sql, ex
             outcome = error.sqlstate
     assert outcome == expected
     assert len(attempts) <= most
+
+
+@pytest.mark.parametrize(
+    "ddl", ["SELECT 1", "CREATE TABLE x ()", "CREATE TEMP TABLE x ()", "BEGIN; ALTER TABLE other ADD n int"]
+)
+def test_another_session_compiles_nothing_for_a_known_routine(con, database, monkeypatch, ddl):
+    con.execute(
+        """CREATE FUNCTION f(wanted int) RETURNS int LANGUAGE plpgsql AS
+        'DECLARE r record; BEGIN SELECT * INTO r FROM p WHERE id = wanted; RETURN r.n + 1; END'"""
+    )
+    assert repeat(con, "SELECT f(1)") == [(11,)]
+    with database.connect() as other:
+        other.autocommit = True
+        run(other, f"SET search_path = first, public; {ddl}")
+        monkeypatch.delattr(compilation, "bind_statement")
+        monkeypatch.delattr("exdbsql.engine.routines.plpgsql.parse_body")
+        monkeypatch.delattr("exdbsql.engine.routines.inputs.bind_expression")
+        assert repeat(other, "SELECT f(2)") == [(21,)]
+
+
+def test_a_shared_routine_does_not_keep_its_first_session(con, database):
+    con.execute("CREATE FUNCTION public.f() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN n FROM v; END'")
+    with database.connect() as other:
+        assert repeat(other, "SELECT f()") == [(10,)]
+        host = weakref.ref(other._session.host)
+    del other
+    gc.collect()
+    assert host() is None
