@@ -15,8 +15,8 @@ from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.functions.conversions import shape_of
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
-from exdbsql.engine.query.ir.plan import rewrite, walk
+from exdbsql.engine.query.ir.expressions import Call, Expr, Param
+from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.routines import parts
 from exdbsql.engine.routines.casts import INPUTS, Casts, declared_fields, function_of, input_at
@@ -30,6 +30,7 @@ from exdbsql.engine.routines.inputs import (
     bind_simple,
     field_position,
     inputs_of,
+    may_be_inlined,
 )
 from exdbsql.engine.routines.narrowing import narrowed
 from exdbsql.schema import sqlstate
@@ -77,12 +78,13 @@ class Builder:
         context: the same for the next line.
         is_valid: whether the lines agree with `facts`.
         host, sites: the variables that hold the host and the `Sites` of a session. No constant may refer to them.
+        defers: whether even the expressions that could be inlined wait until they are reached.
         makers: what makes each site.
         variables: those that have a local.
     """
 
-    def __init__(self, environment: Environment, names: Names, facts: Facts) -> None:
-        self.environment, self._names, self.facts = environment, names, facts
+    def __init__(self, environment: Environment, names: Names, facts: Facts, defers: bool) -> None:
+        self.environment, self._names, self.facts, self.defers = environment, names, facts, defers
         self.module = Module(Definitions(environment.casts.dictionary, {}))
         self.host, self.sites = self.module.name("host"), self.module.name("sites")
         self.makers: list[Callable[[Sites], Any]] = []
@@ -279,12 +281,12 @@ class Builder:
     def _bound(self, sql: Sql, declared: SqlType | None) -> Simple | None:
         if sql not in self.facts.bound:
             self.facts.bound[sql] = None
-            if not any(one.variable.is_dynamic for one in sql.mentions):
+            if not self.defers and not any(one.variable.is_dynamic for one in sql.mentions):
                 environment = self.environment
                 variables = VisibleVariables(sql, environment.on_conflict)
                 with suppress(Error):  # It is an error only if the expression is reached.
                     simple = bind_simple(sql, variables, self._names, declared)
-                    if simple is not None and _may_be_inlined(simple):
+                    if simple is not None and may_be_inlined(simple):
                         self.facts.bound[sql] = simple
         return self.facts.bound[sql]
 
@@ -344,22 +346,6 @@ def tuple_of(sources: Sequence[str]) -> str:
 def _current_casts(sites: Sites) -> Casts:
     """A field of a ``record`` may have a domain that the routine does not depend on."""
     return Casts(sites.host.names().dictionary)
-
-
-def _may_be_inlined(simple: Simple) -> bool:
-    """A literal with a date must be read when it is reached, under the TimeZone and DateStyle of that moment."""
-    has_date = any(
-        isinstance(part, Const) and part.value is not None and _has_date(part.type) for part in walk(simple.expr)
-    )
-    return simple.is_independent and not has_date and bool(simple.uses or not _divides(simple.expr))
-
-
-def _has_date(kind: SqlType | None) -> bool:
-    return kind is not None and ((kind.element or kind).subtype or kind.element or kind).is_temporal
-
-
-def _divides(expr: Expr) -> bool:
-    return any(isinstance(part, Call) and part.name in ("/", "%") for part in walk(expr))
 
 
 def _is_plain_array(kind: SqlType | None) -> bool:

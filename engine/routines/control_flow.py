@@ -167,10 +167,13 @@ class ControlFlow:
     def _loop(self, head: str, label: nodes.Label) -> Iterator[None]:
         """A Python loop. `_pass_on` must follow it."""
         self._loops.append((label, {}))
+        defers = self._builder.defers
         with self._builder.block(head):
             if label.is_loop:
+                self._builder.defers = False
                 self._builder.add("txn.count_step()" if self._builder.environment.counts_steps else YIELD_LINE)
             yield
+        self._builder.defers = defers
 
     def _pass_on(self) -> None:
         builder, (_, leaving) = self._builder, self._loops.pop()

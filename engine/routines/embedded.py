@@ -22,6 +22,7 @@ from exdbsql.engine.routines.inputs import (
     VisibleVariables,
     bind_simple,
     inputs_of,
+    may_be_inlined,
 )
 from exdbsql.engine.routines.narrowing import narrowed
 from exdbsql.engine.routines.results import Finish, Loop, ResultRows, SingleValue
@@ -123,7 +124,7 @@ class Expression(Embedded):
         if simple is None or function is None:
             return _statement(sites, sql.text, variables, sql.shown if simple is None else "", self._finish)
         if simple.is_independent:
-            return function if simple.uses else _with_context(function, sql.shown)
+            return function if simple.uses or may_be_inlined(simple) else _with_context(function, sql.shown)
         sites.host.prepare(sql.text, variables, read_only=sites.environment.is_read_only)  # checks the privileges
 
         def while_current(txn: Transaction, inputs: Row) -> Any:

@@ -4,8 +4,9 @@ from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 
 from exdbsql.engine.query.binder.routines.simple_expressions import bind_expression
-from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.per_dictionary import reads_dictionary
+from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.semantics.plan_dependencies import recorded_names
 from exdbsql.engine.routines.casts import Casts
 from exdbsql.engine.txn.routine_host import RoutineHost, Variable, Variables
@@ -159,3 +160,19 @@ def bind_simple(sql: nodes.Sql, variables: VisibleVariables, names: Names, decla
     needs_statement = ALL_NAMES in needed or reads_dictionary(bound.expr) or any(map(names.is_relation, needed))
     depends = bool(bound.context.requirements) or any(name in known.routines or name in known.types for name in needed)
     return Simple(bound.expr, bound.uses, not (depends or needs_statement), needs_statement)
+
+
+def may_be_inlined(simple: Simple) -> bool:
+    """A literal with a date must be read when it is reached, under the TimeZone and DateStyle of that moment."""
+    has_date = any(
+        isinstance(part, Const) and part.value is not None and _has_date(part.type) for part in walk(simple.expr)
+    )
+    return simple.is_independent and not has_date and bool(simple.uses or not _divides(simple.expr))
+
+
+def _has_date(kind: SqlType | None) -> bool:
+    return kind is not None and ((kind.element or kind).subtype or kind.element or kind).is_temporal
+
+
+def _divides(expr: Expr) -> bool:
+    return any(isinstance(part, Call) and part.name in ("/", "%") for part in walk(expr))

@@ -2,6 +2,9 @@
 
 A body in PL/pgSQL becomes one Python function, whose code all sessions share (`RoutineHost.shared`). A session links
 it to its own host and `Sites`, which hold the prepared statements. It links it again after any DDL.
+
+A call reaches only a part of a long body. Outside its loops, each expression is therefore compiled when it is first
+reached. After `FREQUENT_CALLS`, the routine is compiled whole, like a short one.
 """
 
 from collections.abc import Callable, Hashable, Mapping, Sequence
@@ -41,6 +44,10 @@ from exdbsql.schema.values.array import Array
 Setting = Callable[[str], str]
 """Returns the value of a setting of the session."""
 
+LONG_BODY: Final = 1000
+"""In characters."""
+FREQUENT_CALLS: Final = 200
+
 _DEFAULTS: Final = {"plpgsql.variable_conflict": "error", "plpgsql.print_strict_params": "off"}
 _INLINE: Final = Routine("inline_code_block", "procedure", language="plpgsql")
 _OPTIMISTIC_PASSES: Final = 4
@@ -66,6 +73,7 @@ class _Options(NamedTuple):
     variable_conflict: str
     print_strict_params: str
     counts_steps: bool
+    defers: bool
 
 
 class _Compiled(NamedTuple):
@@ -89,7 +97,7 @@ def compile_routine(call: RoutineCall, host: RoutineHost, setting: Setting | Non
     if routine.result == TRIGGER.name:
         context = compilation_context(bare_name(routine.name), 1)
         raise NotSupportedError("trigger functions can only be called as triggers", context=context)
-    return _linked(call, routine, partial(_routine_frame, call), host, setting or _DEFAULTS.__getitem__)
+    return _linked(call, routine, partial(_routine_frame, call), _options(routine.body, host, setting), host)
 
 
 def _routine_frame(call: RoutineCall) -> "_Frame":
@@ -104,7 +112,7 @@ def compile_block(body: str, host: RoutineHost, setting: Setting) -> Callable[[T
     """Compile the body of DO."""
     frame = _Frame(_INLINE, (), VOID)
     frame.heading = frame.heading._replace(is_procedure=False)
-    return frame.compile(body, host.names(), _options(host, setting), _INLINE.name, check_syntax).link(host)
+    return frame.compile(body, host.names(), _options(body, host, setting), _INLINE.name, check_syntax).link(host)
 
 
 def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> TriggerFunction:
@@ -112,7 +120,8 @@ def compile_trigger(call: TriggerCall, host: RoutineHost, setting: Setting) -> T
     trigger, names = call.trigger, host.names()
     routine = next(one for one in names.dictionary.routines[trigger.function] if not one.inputs)
     oid = names.dictionary.oid_of.relation(trigger.relation)
-    return _linked((call, routine, oid), routine, partial(_trigger_frame, call, routine, oid), host, setting)
+    frame = partial(_trigger_frame, call, routine, oid)
+    return _linked((call, routine, oid), routine, frame, _options(routine.body, host, setting), host)
 
 
 def _trigger_frame(call: TriggerCall, routine: Routine, oid: int) -> "_Frame":
@@ -139,20 +148,25 @@ def _trigger_frame(call: TriggerCall, routine: Routine, oid: int) -> "_Frame":
 
 
 def _linked(
-    key: Hashable, routine: Routine, frame: Callable[[], "_Frame"], host: RoutineHost, setting: Setting
+    key: Hashable, routine: Routine, frame: Callable[[], "_Frame"], options: _Options, host: RoutineHost
 ) -> Callable[..., Any]:
     """The function for a session. `key` identifies the frame."""
-    options = _options(host, setting)
+
+    def whole(sites: Sites) -> Callable[..., Any]:
+        return _linked(key, routine, frame, options._replace(defers=False), sites.host)
 
     def compiled(names: Names) -> _Compiled:
-        return frame().compile(routine.body, names, options, _title(routine, names))
+        made = frame()
+        made.successor = whole if options.defers else None
+        return made.compile(routine.body, names, options, _title(routine, names))
 
     return host.shared((key, options), _CODE_BYTES + _CHARACTER_BYTES * len(routine.body), compiled).link(host)
 
 
-def _options(host: RoutineHost, setting: Setting) -> _Options:
-    conflict, prints = map(setting, _DEFAULTS)
-    return _Options(conflict, prints, getattr(host, "counts_steps", False))
+def _options(body: str, host: RoutineHost, setting: Setting | None) -> _Options:
+    conflict, prints = map(setting or _DEFAULTS.__getitem__, _DEFAULTS)
+    is_isolated = getattr(host, "counts_steps", False)
+    return _Options(conflict, prints, is_isolated, len(body) > LONG_BODY and not is_isolated)
 
 
 def validate_routine(routine: Routine, names: Names, statement: str) -> None:
@@ -183,6 +197,7 @@ class _Frame:
         inputs: the variables that are the arguments of the Python function.
         present: those among them that are never NULL.
         initial: the values of the others.
+        successor: makes the function that takes over after `FREQUENT_CALLS`.
     """
 
     def __init__(
@@ -192,6 +207,7 @@ class _Frame:
         self.inputs: list[Variable] = []
         self.present: Sequence[Variable] = ()
         self.initial: dict[Variable, Any] = {self.found: False}
+        self.successor: Callable[[Sites], Callable[..., Any]] | None = None
         named, outputs = {}, []
         for number, (argument, kind) in enumerate(zip(routine.arguments, types, strict=True), 1):
             variable = Variable(argument.name or f"${number}", _variable_type(kind))
@@ -231,7 +247,7 @@ class _Frame:
         facts = Facts()
         for passes in count():
             facts.is_pessimistic = passes >= _OPTIMISTIC_PASSES
-            builder = Builder(environment, names, facts)
+            builder = Builder(environment, names, facts, options.defers)
             with builder.block(f"def link({builder.host}, {builder.sites})"):
                 self._generate(builder, f"PL/pgSQL function {title}")
                 builder.add("return routine")
@@ -248,6 +264,9 @@ class _Frame:
         returns = Returns(commands, self.result, title)
         arguments = ", ".join(["txn", *map(builder.local, self.inputs)])
         with builder.block(f"def routine({arguments})"):
+            if self.successor is not None:
+                with builder.block(f"if {builder.call(next, builder.constant(count()))} >= {FREQUENT_CALLS}"):
+                    builder.add(f"return {builder.site(self.successor)}({arguments})")
             with builder.block("if type(getcontext()) is not NumericContext"):
                 builder.add(f"return {builder.call(in_numeric_context, 'routine', arguments)}")
             builder.add(f"{JUMP} = {ROW_COUNT} = 0")

@@ -4,10 +4,12 @@ import itertools
 import re
 from contextlib import closing
 from random import Random
+from unittest.mock import Mock
 
 import pytest
 
 import exdbsql
+from exdbsql.engine.routines import inputs, plpgsql
 from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.plpgsql.parser import MAX_DEPTH, MAX_LOOPS
 from tests.engine.routines.test_scripts import SCRIPTS
@@ -128,3 +130,20 @@ def test_a_variable_has_its_collation(con):
         pytest.skip("needs the ICU library")
     con.execute("""DO $$ DECLARE a text COLLATE "en-x-icu" := 'a'; BEGIN RAISE NOTICE '%', a < 'B'; END $$""")
     assert (expected, con.take_notices()) == ((True,), ["NOTICE: t"])
+
+
+def test_a_long_routine_is_compiled_as_it_is_reached_until_it_is_called_often(con, monkeypatch):
+    branches = "".join(f"IF n = {at} THEN RETURN n + {at}; END IF; " for at in range(50))
+    con.execute(f"CREATE FUNCTION f(n int) RETURNS int LANGUAGE plpgsql AS 'BEGIN {branches} END'")
+    monkeypatch.setattr(inputs, "bind_expression", bind := Mock(wraps=inputs.bind_expression))
+    calls = "SELECT DISTINCT f(1) FROM generate_series(1, ?)"
+    assert con.execute(calls, (plpgsql.FREQUENT_CALLS,)).fetchall() == [(2,)]
+    assert bind.call_count == 3
+    assert con.execute("SELECT f(1), f(49)").fetchall() == [(2, 98)]
+    assert bind.call_count == 103
+
+
+def test_a_long_routine_can_recurse_deeply(con):
+    body = f"BEGIN IF n = 0 THEN RETURN 0; END IF; RETURN f(n - 1) + 1; {' ' * plpgsql.LONG_BODY} END"
+    con.execute(f"CREATE FUNCTION f(n int) RETURNS int LANGUAGE plpgsql AS '{body}'")
+    assert con.execute("SELECT f(990)").fetchall() == [(990,)]

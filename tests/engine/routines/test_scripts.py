@@ -34,7 +34,10 @@ def shown_error(state, message, detail, context):
 
 
 @pytest.mark.parametrize("path", SCRIPTS, ids=lambda path: path.stem)
-def test_output(path):
+@pytest.mark.parametrize("long_body", [0, sys.maxsize], ids=["deferred", "whole"])
+def test_output(path, long_body, monkeypatch):
+    monkeypatch.setattr("exdbsql.engine.routines.plpgsql.LONG_BODY", long_body)
+
     def output_of(statement):
         try:
             cursor = con.execute(statement)
