@@ -8,6 +8,7 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.query import compilation
+from exdbsql.schema.base.stored_names import temporary_name
 
 SCHEMA = """
 CREATE ROLE ann; CREATE SCHEMA first; GRANT ALL ON SCHEMA first TO ann;
@@ -211,3 +212,20 @@ def test_a_shared_routine_does_not_keep_its_first_session(con, database):
     del other
     gc.collect()
     assert host() is None
+
+
+def test_a_routine_sees_the_oid_of_an_equal_new_type(con):
+    con.execute("CREATE FUNCTION f(anyenum) RETURNS oid LANGUAGE plpgsql AS 'BEGIN RETURN pg_typeof($1); END'")
+    for name in ("one", "two"):
+        run(con, f"DROP TYPE mood; CREATE TYPE {name} AS ENUM ('ok'); ALTER TYPE {name} RENAME TO mood")
+        assert repeat(con, "SELECT f('ok'::mood) = 'mood'::regtype::oid") == [(True,)]
+
+
+def test_shared_plans_do_not_keep_a_temporary_table(con):
+    run(con, "CREATE TEMP TABLE own (id int); CREATE INDEX ON own (id)")
+    (index,) = map(weakref.ref, con._session.plans.catalog.table(temporary_name("own")).indexes.values())
+    for statement in [*STATEMENTS, ("SELECT * FROM own", ())]:
+        repeat(con, *statement)
+    con.execute("DROP TABLE own")
+    gc.collect()
+    assert index() is None

@@ -13,6 +13,8 @@ from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
 from exdbsql.schema.model.oids import built_in_type_oid
+from exdbsql.schema.model.row_types import relation_of
+from exdbsql.schema.model.search_path import note_names
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import (
     INTEGER,
@@ -50,6 +52,8 @@ def pg_typeof(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if len(node.args) != 1:
         raise binder.context.error(node, "function pg_typeof takes one argument", sqlstate.UNDEFINED_FUNCTION)
     arg = binder.bind(node.args[0])
+    if arg.type is not None:  # The type of a variable has not been looked up.
+        note_names(relation_of((arg.type.element or arg.type).name))
     oid = built_in_type_oid("unknown") if arg.type is None else binder.context.dictionary.oid_of.type(arg.type)
     result = Const(REGTYPE, False, oid)
     if differs_per_call(arg):

@@ -26,7 +26,8 @@ def may_read_versions(context: StatementContext) -> bool:
 
 def mentions_versions(dictionary: Dictionary, text: str) -> bool:
     """Whether a text has one of the `version_words`."""
-    return not version_words(dictionary).isdisjoint(WORD.findall(text.lower()))
+    words, text = version_words(dictionary), text.lower()
+    return any(word in text for word in words) and not words.isdisjoint(WORD.findall(text))
 
 
 def version_words(dictionary: Dictionary) -> set[str]:
