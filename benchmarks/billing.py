@@ -57,7 +57,7 @@ def run(url: str, rows: int, node: int | None = None) -> Iterator[tuple[str, Mea
 
 def multiples(place: str, peer: dict[str, Measurement], rows: int, is_verbose: bool) -> dict[str, float]:
     """Return the figures of one place by their titles."""
-    os.environ["EXDBSQL_DATABASE_STORAGE"], found = place, {}
+    os.environ["EXDBSQL_DATABASE_STORAGE"], found, first = place, {}, []
     with exdbsql_nodes(1, flush=True, memory=PLACES[place]) as (url,):
         for sql, ours in run(url, rows, child_server()):
             if (theirs := peer[sql]).has_failed or theirs.answer != ours.answer:
@@ -65,9 +65,11 @@ def multiples(place: str, peer: dict[str, Measurement], rows: int, is_verbose: b
             if is_verbose:
                 print(f"{place} {theirs.ms:8.2f} {ours.ms:8.2f} {sql}", file=sys.stderr)
             found[sql] = ours.ms / theirs.ms
+            if theirs.first_ms:
+                first.append(ours.first_ms / theirs.first_ms)
     changes = {title: found.pop(sql) for title, sql in CHANGES.items()}
     mean = {f"{len(found)} statements, geometric mean": geometric_mean(found.values())}
-    return {**mean, "The worst statement": max(found.values()), **changes}
+    return {**mean, "Their first runs": geometric_mean(first), "The worst statement": max(found.values()), **changes}
 
 
 def main() -> None:

@@ -22,6 +22,7 @@ class Measurement(NamedTuple):
     ms: float
     answer: object
     has_failed: bool = False
+    first_ms: float = 0
 
 
 def child_server() -> int:
@@ -46,7 +47,7 @@ def wait_until_idle(pid: int) -> None:
 
 
 def measure(connection: psycopg.Connection, pid: int, sql: str, parameters: Sequence[object] = ()) -> Measurement:
-    """Run a statement several times and roll it back. The first run does not count."""
+    """Run a statement several times and roll it back. The median omits the first run."""
     times: list[float] = []
     while len(times) <= _RUNS and sum(times[1:]) < _ENOUGH_MS:
         with connection.transaction(force_rollback=True):
@@ -57,4 +58,4 @@ def measure(connection: psycopg.Connection, pid: int, sql: str, parameters: Sequ
                 return Measurement(max(FLOOR_MS, used_ms(pid) - start), error.sqlstate, has_failed=True)
             times.append(used_ms(pid) - start)
     answer = sorted(map(repr, cursor)) if cursor.description else cursor.statusmessage
-    return Measurement(max(FLOOR_MS, median(times[1:])), answer)
+    return Measurement(max(FLOOR_MS, median(times[1:])), answer, first_ms=max(FLOOR_MS, times[0]))
