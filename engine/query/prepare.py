@@ -7,7 +7,7 @@
 
 A shape has one variant per combination of pinned literals, which are those that the plan depends on. These caches are
 valid for one version of the definitions. After DDL, they take over each earlier plan whose dependencies still hold
-(`plan_dependencies`) when it is next needed.
+(`plan_dependencies`) when it is next needed. So do the caches of a session with temporary tables or uncommitted DDL.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import register_compiler
@@ -29,6 +29,7 @@ from exdbsql.engine.query.parser.lexical import lift_literals
 from exdbsql.engine.query.parser.literal_lists import Layout, find_layout
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.prepared import Bound, PreparedStatement, ResultColumn
+from exdbsql.engine.query.semantics.code_cache import CodeCache
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes
 from exdbsql.engine.query.semantics.plan_dependencies import NameStates, PlanDependencies
 from exdbsql.engine.query.semantics.plan_shapes import CACHED_SHAPES, LastingShapes, Shape, ShapeKey, make_room
@@ -47,8 +48,6 @@ __all__ = ["Bound", "Planner", "PreparedStatement", "ResultColumn"]
 register_compiler(COMPILER)
 register_resolver(view_resolver(result_columns))
 
-T = TypeVar("T")
-
 _CACHED_TEXTS: Final = 2048
 _CACHED_LONG_SHAPES: Final = 16
 _LONG_TEXT: Final = 20_000
@@ -62,22 +61,34 @@ _new: Final = tuple.__new__
 class Planner:
     """Prepares and caches the statements of one catalog. It is thread-safe.
 
-    Planning restarts after concurrent DDL.
+    Planning restarts only after concurrent DDL on an object that the statement depends on.
 
     Attributes:
         lasting: the plans that may outlive DDL.
+        routines: the compiled routines.
         make_room: called with the size of a new plan before it is cached. It may call `forget`.
     """
 
     def __init__(
-        self, catalog: Catalog, user_functions: UserFunctions | None = None, path: SearchPath = DEFAULT_PATH
+        self,
+        catalog: Catalog,
+        user_functions: UserFunctions | None = None,
+        path: SearchPath = DEFAULT_PATH,
+        shared: Planner | None = None,
     ) -> None:
+        self._shared = shared
         self.path = path
         self.user_functions = user_functions or UserFunctions()
         self.catalog = catalog
         self.lasting: LastingShapes[Template] = LastingShapes()
+        self.routines = CodeCache(CACHED_SHAPES)
         self.make_room: Callable[[int], None] = lambda size: None
         self._plans: _Plans | None = None
+
+    @property
+    def shared(self) -> Planner:
+        """The planner of the database's own catalog for the same search path and DateStyle. It may be this one."""
+        return self._shared or self
 
     def current(self) -> _Plans:
         """The cache for the definitions in force."""
@@ -103,7 +114,7 @@ class Planner:
         known: Sequence[Variable] = (),
         results: Sequence[SqlType] = (),
     ) -> tuple[Bound, tuple[Variable, ...]]:
-        """Plan a statement of a routine, and return it with the variables that it uses. The plan is not cached.
+        """Plan a statement of a routine, and return it with the variables that it uses.
 
         Its parameters are the rows of each of `tables`, and then the stored values of these variables.
 
@@ -114,24 +125,31 @@ class Planner:
             known: variables that come first, such as those of an earlier plan.
             results: the types of those result columns of a query that are untyped literals.
         """
+        uses = VariableUses(variables)
 
-        def prepared(plans: _Plans) -> tuple[Bound, tuple[Variable, ...]]:
+        def prepared(plans: _Plans) -> Bound:
+            nonlocal uses
             uses = VariableUses(variables, tables or {}, list(known), results)
-            return plans.prepare_nested(sql, uses), tuple(uses.uses)
+            return plans.prepare_nested(sql, uses)
 
-        return self._undisturbed(prepared)
+        return self._undisturbed(prepared), tuple(uses.uses)
 
-    def _undisturbed(self, prepare: Callable[..., T], *arguments: Any) -> T:
+    def _undisturbed(self, prepare: Callable[..., Bound], *arguments: Any) -> Bound:
+        """DDL changes tables in place, which can make planning fail. An error that repeats has another cause."""
+        failure = None
         while True:
             plans = self.current()
             try:
                 bound = prepare(plans, *arguments)
-            except Exception:
-                if plans.database is self.catalog.in_force:
+            except Exception as error:
+                if plans.database is self.catalog.in_force or failure == (failure := repr(error)):
                     raise
-            else:
-                if plans.database is self.catalog.in_force:
-                    return bound
+                continue
+            if plans.database is self.catalog.in_force:
+                return bound
+            # EXPLAIN belongs to one `_Plans`. The next attempt finds the plan of its statement.
+            if bound.statement.kind != "explain" and (now := self.current()).holds(bound.statement.dependencies):
+                return bound._replace(dictionary=now.database.dictionary)
 
     def find(self, sql: str) -> Bound | None:
         """The cached statement for a text's shape, or None. This method never plans."""
@@ -149,19 +167,6 @@ class Planner:
             plans = _Plans(Definitions(dictionary, dependencies.definitions.tables), self)
         return plans.prepare(sql, types)
 
-    def while_valid(self, dependencies: PlanDependencies, compiled: Callable[[], T | None]) -> T | None:
-        """Compile a further part of a plan, undisturbed by DDL. The result is None if the plan is outdated."""
-        while (plans := self.current()).holds(dependencies):
-            try:
-                made = compiled()
-            except Exception:
-                if plans.database is self.catalog.in_force:
-                    raise
-            else:
-                if plans.database is self.catalog.in_force:
-                    return made
-        return None
-
     def placeholders(self, sql: str) -> Placeholders:
         """The placeholders of a text, which need not have a generic plan."""
         return deeply(lambda: parse_statement(sql)).placeholders
@@ -175,9 +180,12 @@ class Planner:
     def forget(self) -> None:
         """Discard all plans, for example after a change to the user-defined functions."""
         lasting, plans, self.lasting, self._plans = self.lasting, self._plans, LastingShapes(), None
+        self.routines = CodeCache(CACHED_SHAPES)
         lasting.clear()  # a plan that a session still holds may refer to these caches
         if plans is not None:
             plans.clear()
+        if self._shared is not None:
+            self._shared.forget()
 
 
 class _Plans:
@@ -192,8 +200,8 @@ class _Plans:
         self.database = database
         self.visible = Names(database.dictionary, planner.path)
         self._states = NameStates(database, self.visible)
-        self._planner = planner
-        self._lasting: LastingShapes[Template] = planner.lasting
+        self._planner = planner.shared
+        self._lasting: LastingShapes[Template] = planner.shared.lasting
         self._texts: dict[str, Bound] = {}
         self._shapes: dict[ShapeKey, Shape[Template]] = {}
         self._list_shapes: dict[ShapeKey, Shape[Template]] = {}
@@ -226,7 +234,14 @@ class _Plans:
         """As :meth:`Planner.prepare_nested`."""
         if _EXPLAIN.match(sql) and (options := read_explain(sql)) is not None:
             return self._explain(sql, options, uses)
-        return Bound(self._compile(Source(sql, uses)).statement, (), sql, self.database.dictionary)
+        key = sql, uses.options()
+        plans = self._shape(key)
+        variants = plans.known[1].copy().items() if plans else ()
+        template = next((one for (answers,), one in variants if uses.adopt(answers)), None)
+        if template is None:  # The answers take the place of a pinned literal.
+            template = Template(self._compile(Source(sql, uses)).statement, (), {0})
+            self._keep(key, template, [uses.answers()], len(sql))
+        return Bound(template.statement, (), sql, self.database.dictionary)
 
     def prepare_any(self, sql: str, given: Given) -> Bound:
         """`prepare` or `prepare_nested`."""
@@ -262,11 +277,15 @@ class _Plans:
         return sample and self._from_sample(key, sample, layout, values, size)
 
     def _look_up(self, key: ShapeKey, values: Sequence[Any]) -> Template | None:
+        plans = self._shape(key)
+        return None if plans is None else plans.find(values)
+
+    def _shape(self, key: ShapeKey) -> Shape[Template] | None:
         plans = self._shapes.get(key) or (self._long_shapes.get(key) if self._long_shapes else None)
         if plans is None and (plans := self._lasting.get(key, self.holds)) is not None:  # from before the last DDL
             make_room(self._shapes, CACHED_SHAPES)
             self._shapes[key] = plans
-        return None if plans is None else plans.find(values)
+        return plans
 
     def _layout(self, key: ShapeKey, shape: tuple[str, ...], types: ParameterTypes) -> Layout | None:
         """A new text is looked up before it is planned, so the last result is kept."""
@@ -312,7 +331,8 @@ class _Plans:
         self._planner.make_room(template.statement.size_bytes)
         plans = self._add(self._shapes, key, template, values, size)
         if size < _LONG_TEXT:
-            self._lasting.add(key, plans)
+            committed = self._planner.current()
+            self._lasting.add(key, plans if committed is self else plans.only(committed.holds))
 
     def _add(
         self,

@@ -8,24 +8,35 @@ known and it depends on no definition. Any other is prepared when it is first re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import field, replace
+from functools import partial
 from typing import Any, NamedTuple
 
 from exdbsql.engine.mvcc.tables.catalog import Definitions
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.functions.conversions import shape_of
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
-from exdbsql.engine.query.ir.plan import rewrite, walk
+from exdbsql.engine.query.ir.expressions import Call, Expr, Param
+from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.routines import parts
-from exdbsql.engine.routines.casts import INPUTS, declared_fields, function_of, input_at
-from exdbsql.engine.routines.embedded import Expression
+from exdbsql.engine.routines.casts import INPUTS, Casts, declared_fields, function_of, input_at
+from exdbsql.engine.routines.embedded import Expression, ExpressionCode
 from exdbsql.engine.routines.errors import fail
-from exdbsql.engine.routines.inputs import Environment, Simple, VisibleVariables, bind_simple, field_position, inputs_of
+from exdbsql.engine.routines.inputs import (
+    Environment,
+    Simple,
+    Sites,
+    VisibleVariables,
+    bind_simple,
+    field_position,
+    inputs_of,
+    may_be_inlined,
+)
 from exdbsql.engine.routines.narrowing import narrowed
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.plpgsql.nodes import Reference, Sql, Variable
 from exdbsql.schema.types.catalog_types import is_vector
 from exdbsql.schema.types.sql_types import BOOLEAN, SqlType
@@ -66,11 +77,18 @@ class Builder:
         contexts: for each line, the context of an error in it.
         context: the same for the next line.
         is_valid: whether the lines agree with `facts`.
+        host, sites: the variables that hold the host and the `Sites` of a session. No constant may refer to them.
+        defers: whether even the expressions that could be inlined wait until they are reached.
+        makers: what makes each site.
+        variables: those that have a local.
     """
 
-    def __init__(self, environment: Environment, facts: Facts) -> None:
-        self.environment, self.facts = environment, facts
+    def __init__(self, environment: Environment, names: Names, facts: Facts, defers: bool) -> None:
+        self.environment, self._names, self.facts, self.defers = environment, names, facts, defers
         self.module = Module(Definitions(environment.casts.dictionary, {}))
+        self.host, self.sites = self.module.name("host"), self.module.name("sites")
+        self.makers: list[Callable[[Sites], Any]] = []
+        self.variables: set[Variable] = set()
         self.lines: list[str] = []
         self.contexts: list[str] = []
         self.context = ""
@@ -106,6 +124,11 @@ class Builder:
         """The source of any object."""
         return self.module.constant(value)
 
+    def site(self, make: Callable[..., Any], **options: Any) -> str:
+        """The source of an object that each session makes from its `Sites`."""
+        self.makers.append(partial(make, **options))
+        return f"{self.sites}[{len(self.makers) - 1}]"
+
     def call(self, function: Callable[..., Any], *arguments: str) -> str:
         """The source of a call."""
         return f"{self.constant(function)}({', '.join(arguments)})"
@@ -125,6 +148,7 @@ class Builder:
 
     def local(self, variable: Variable) -> str:
         """The identifier of a variable."""
+        self.variables.add(variable)
         return self.module.name_for(variable, variable.name)
 
     def held(self, variable: Variable) -> Code:
@@ -199,7 +223,7 @@ class Builder:
 
     def store_part(self, variable: Variable, typed: str, path: Sequence[str]) -> None:
         """Assign a `Typed` value to a part of a variable whose type is found at run time."""
-        casts, whole = self.constant(self.environment.casts), Reference(variable)
+        casts, whole = self.site(_current_casts), Reference(variable)
         new = self.call(parts.assigned, casts, "txn", self.constant(variable), self.read(whole).source, typed, *path)
         self.store(whole, Code(new, not variable.is_row))
 
@@ -257,20 +281,20 @@ class Builder:
     def _bound(self, sql: Sql, declared: SqlType | None) -> Simple | None:
         if sql not in self.facts.bound:
             self.facts.bound[sql] = None
-            if not any(one.variable.is_dynamic for one in sql.mentions):
+            if not self.defers and not any(one.variable.is_dynamic for one in sql.mentions):
                 environment = self.environment
                 variables = VisibleVariables(sql, environment.on_conflict)
                 with suppress(Error):  # It is an error only if the expression is reached.
-                    simple = bind_simple(sql, variables, environment.host.names(), declared)
-                    if simple is not None and _may_be_inlined(simple):
+                    simple = bind_simple(sql, variables, self._names, declared)
+                    if simple is not None and may_be_inlined(simple):
                         self.facts.bound[sql] = simple
         return self.facts.bound[sql]
 
     def _expression(self, sql: Sql, declared: SqlType | None, mode: str) -> Code:
         simple = self._bound(sql, declared)
         if simple is None:
-            site = Expression(self.environment, sql, declared)
-            return Code(f"{self.constant(site)}.run(txn, {self.inputs(sql)})", declared is not None)
+            site = self.site(Expression, code=ExpressionCode(self.environment.casts, sql, declared))
+            return Code(f"{site}.run(txn, {self.inputs(sql)})", declared is not None)
         return self._inlined(sql, simple, simple.expr, declared, mode)
 
     def _inlined(self, sql: Sql, simple: Simple, whole: Expr, declared: SqlType | None, mode: str = "value") -> Code:
@@ -319,20 +343,9 @@ def tuple_of(sources: Sequence[str]) -> str:
     return f"({''.join(f'{source}, ' for source in sources)})"
 
 
-def _may_be_inlined(simple: Simple) -> bool:
-    """A literal with a date must be read when it is reached, under the TimeZone and DateStyle of that moment."""
-    has_date = any(
-        isinstance(part, Const) and part.value is not None and _has_date(part.type) for part in walk(simple.expr)
-    )
-    return simple.is_independent and not has_date and bool(simple.uses or not _divides(simple.expr))
-
-
-def _has_date(kind: SqlType | None) -> bool:
-    return kind is not None and ((kind.element or kind).subtype or kind.element or kind).is_temporal
-
-
-def _divides(expr: Expr) -> bool:
-    return any(isinstance(part, Call) and part.name in ("/", "%") for part in walk(expr))
+def _current_casts(sites: Sites) -> Casts:
+    """A field of a ``record`` may have a domain that the routine does not depend on."""
+    return Casts(sites.host.names().dictionary)
 
 
 def _is_plain_array(kind: SqlType | None) -> bool:

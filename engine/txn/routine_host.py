@@ -4,9 +4,9 @@ A statement asks the host for the compiled form of a routine or trigger. That fu
 the host, which runs them through the statement pipeline. Generated code finds the host in ``txn.given_values.host``.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from exdbsql.engine.mvcc.base.versions import Row
 from exdbsql.schema.base.notices import Notice
@@ -20,6 +20,8 @@ from exdbsql.schema.values.record import Shape
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
+
+T = TypeVar("T")
 
 
 class RoutineCall(NamedTuple):
@@ -76,11 +78,13 @@ class Variables(Protocol):
         on_conflict: what a name means that is also a column: "error", "use_variable" or "use_column".
         row_limit: the number of rows after which a query stops, or None.
         reads_statement_start: whether the statement reads the tables as `txn.statement_start` has them.
+        has_stored_names: whether the names of the body were resolved when the routine was created.
     """
 
     on_conflict: str
     row_limit: int | None = None
     reads_statement_start: bool = False
+    has_stored_names: bool = False
 
     def named(self, parts: Sequence[str]) -> tuple[Variable, int] | None:
         """The variable that a dotted name begins with, and the number of parts that name it."""
@@ -142,6 +146,10 @@ class RoutineHost(Protocol):
 
     def transaction(self, txn: "Transaction") -> "Transaction":
         """The transaction in which a routine goes on after a CALL, DO or SET TRANSACTION, which may have ended `txn`."""
+        ...
+
+    def shared(self, key: Hashable, size_bytes: int, compiled: Callable[[Names], T]) -> T:
+        """Compile code that refers to no session, unless a session with the same role and search path has done so."""
         ...
 
     def prepare(

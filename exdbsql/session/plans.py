@@ -1,7 +1,7 @@
 """Selects the catalog that a session plans against, looks up its plans, and checks its privileges.
 
 Most sessions use the database's catalog. A session with uncommitted DDL (:mod:`exdbsql.engine.txn.catalogs`) or
-temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog and private plans.
+temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog, and private plans for these objects.
 """
 
 from collections.abc import Callable
@@ -172,17 +172,15 @@ class SessionPlans:
         temporary = self._block.temporary_catalog
         if self._old is not None and self._old.transaction is not transaction:
             self._old, self._block.has_old_tables = None, False
+        shared = self._database.statements.for_path(self.path, self._guard.date_style)
         if private is None and temporary is None and self._old is None:
-            self.catalog, self.statements = (
-                self._engine,
-                self._database.statements.for_path(self.path, self._guard.date_style),
-            )
+            self.catalog, self.statements = self._engine, shared
         else:
             key = self.path, id(private), id(temporary)
             if key not in self._private:  # a routine may switch the role or the search path in each call
                 below = private or self._old or self._engine
                 catalog = below if temporary is None else SessionCatalog(below, temporary)
-                self._private[key] = catalog, self._database.statements.for_catalog(catalog, self.path)
+                self._private[key] = catalog, shared.for_catalog(catalog)
             self.catalog, self.statements = self._private[key]
         # A private catalog does not follow a concurrent REVOKE, so each of its statements is authorized anew.
         identity = self.authorization.identity
@@ -289,7 +287,9 @@ class SessionPlans:
         found: PlannedStatement | Control | DdlText = self._guard.run_guarded(self._look_up_authorized, sql, parameters)
         return found
 
-    def _look_up(self, sql: str, parameters: Any, has_waited: bool = False) -> PlannedStatement | Control | DdlText:
+    def _look_up(
+        self, sql: str, parameters: Any, has_waited: bool = False, locked: tuple[int, ...] = ()
+    ) -> PlannedStatement | Control | DdlText:
         """A node that has yet to join its cluster waits here before it touches a replicated table, and before it says that there is no such
         table or column: the others may have it. Until then statements are not kept, so that later ones pass without a question.
         """
@@ -307,11 +307,12 @@ class SessionPlans:
                 raise
             self._block.check_not_failed()  # what is missing now may come back with the rollback
             running.shield()
-            if self._block.locks.waits and error._table_ids:  # a migration may be about to add what is missing
+            # A migration may be about to add what is missing.
+            if self._block.locks.waits and error._table_ids not in ((), locked):
                 self._block.locks.lock_weakly(frozenset((table, ACCESS_SHARE_LOCK) for table in error._table_ids))
                 self.follow_ddl()
                 if self.catalog.dictionary is not dictionary:
-                    return self._look_up(sql, parameters, has_waited)
+                    return self._look_up(sql, parameters, has_waited, error._table_ids)
             if keep:
                 raise
             missing = error.message

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
+from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.parser.lexical import Literal, read_number, reader_of
 from exdbsql.engine.query.parser.literal_lists import ConstantList, Layout
 from exdbsql.engine.query.semantics.name_input import read_names
 from exdbsql.engine.query.semantics.name_log import NameLog
-from exdbsql.engine.query.semantics.routine_bodies import SqlArguments
 from exdbsql.engine.query.semantics.variables import VariableUses
 from exdbsql.engine.txn.routine_host import RoutineCall, Variable
 from exdbsql.schema import sqlstate
@@ -22,11 +22,11 @@ from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.catalogs.read_only import refuse_system_relation
-from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DatabaseError, Hint, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.routines import Routine
-from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.search_path import ALL_NAMES, STORED_PATH, Names, note_names
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders
@@ -153,7 +153,7 @@ class StatementContext:
         context.placeholders.count = len(context.slots)
         for variable in variables.uses:
             context.variable(variable)
-        if isinstance(arguments := variables.variables, SqlArguments) and arguments.has_stored_names:
+        if variables.variables.has_stored_names:
             context.use_stored_names()
         return context
 
@@ -169,6 +169,19 @@ class StatementContext:
             return self.session_names or self.names
         database, schema, _ = split_name(self.owner)
         return Names(self.dictionary, STORED_PATH._replace(database=database, schemas=(schema, PUBLIC_SCHEMA)))
+
+    def per_dictionary(self, label: str, make: Callable[[Dictionary], Any]) -> Any:
+        """An entry of `Call.names` that reads any definitions. A label has one entry, so that equal calls are equal.
+
+        A table's expressions may run without a session, so their entries keep the present dictionary.
+        """
+        if label not in self.made:
+            if self.catalog_names.path.is_stored:
+                note_names(ALL_NAMES)
+                self.made[label] = make(self.dictionary)
+            else:
+                self.made[label] = PerDictionary(make, self.dictionary)
+        return self.made[label]
 
     def use_stored_names(self) -> None:
         """Resolve names as in a stored definition from now on."""
@@ -372,14 +385,14 @@ class StatementContext:
                 node,
                 f'relation "{".".join(node.parts)}" does not exist',
                 sqlstate.UNDEFINED_TABLE,
-                did_you_mean(name, self.dictionary.tables),
+                lambda: did_you_mean(name, self.dictionary.tables),
             )
         self.tables[name] = table
         if privilege is not None:
             self.require(table, privilege)
         return table
 
-    def error(self, node: syntax.Node | None, message: str, state: str, hint: str | None = None) -> ProgrammingError:
+    def error(self, node: syntax.Node | None, message: str, state: str, hint: Hint = None) -> ProgrammingError:
         """A ProgrammingError at a node's position."""
         return ProgrammingError(message, sqlstate=state, position=_position_of(node), statement=self.text, hint=hint)
 

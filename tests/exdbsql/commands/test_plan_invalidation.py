@@ -2,11 +2,13 @@
 
 import gc
 import weakref
+from contextvars import Context
 
 import pytest
 
 import exdbsql
 from exdbsql.engine.query import compilation
+from exdbsql.schema.base.stored_names import temporary_name
 
 SCHEMA = """
 CREATE ROLE ann; CREATE SCHEMA first; GRANT ALL ON SCHEMA first TO ann;
@@ -24,6 +26,7 @@ STATEMENTS = [
     ("UPDATE p SET n = ? WHERE id = 2", (20,)),
     ("DELETE FROM p WHERE id = ?", (9,)),
     ("SELECT 'ok'::mood, 1::small, nextval('s')", ()),
+    ("SELECT currval('s'), format_type(atttypid, NULL) FROM pg_attribute WHERE attrelid = to_regclass('p')", ()),
 ]
 
 
@@ -151,3 +154,78 @@ def test_a_read_committed_transaction_is_replayed_after_unrelated_ddl(con, datab
         run(con, "CREATE TABLE unrelated (); UPDATE p SET n = n + 100 WHERE id = 1")
         other.execute("COMMIT")
     assert repeat(con, "SELECT n FROM v") == [(111,)]
+
+
+@pytest.mark.parametrize(
+    ("sql", "expected", "most"),
+    [
+        ("SELECT count(*) FROM pg_class WHERE relname = 'beside1'", [(1,)], 1),
+        ("SELECT n FROM v" + " " * 20_000, [(10,)], 1),
+        ("SELECT missing FROM p", "42703", 4),
+    ],
+    ids=["catalog", "long", "invalid"],
+)
+def test_planning_ends_beside_continuous_ddl(con, database, monkeypatch, sql, expected, most):
+    bind, attempts = compilation.bind_statement, []
+
+    def disturbed(*arguments):
+        attempts.append(None)
+        if len(attempts) < 20:
+            Context().run(other.execute, f"CREATE TABLE beside{len(attempts)} ()")
+        return bind(*arguments)
+
+    with database.connect() as other:
+        other.autocommit = True
+        con.execute("SET row_locks = wait")
+        monkeypatch.setattr(compilation, "bind_statement", disturbed)
+        try:
+            outcome = con.execute(sql).fetchall()
+        except exdbsql.Error as error:
+            outcome = error.sqlstate
+    assert outcome == expected
+    assert len(attempts) <= most
+
+
+@pytest.mark.parametrize(
+    "ddl", ["SELECT 1", "CREATE TABLE x ()", "CREATE TEMP TABLE x ()", "BEGIN; ALTER TABLE other ADD n int"]
+)
+def test_another_session_compiles_nothing_for_a_known_routine(con, database, monkeypatch, ddl):
+    con.execute(
+        """CREATE FUNCTION f(wanted int) RETURNS int LANGUAGE plpgsql AS
+        'DECLARE r record; BEGIN SELECT * INTO r FROM p WHERE id = wanted; RETURN r.n + 1; END'"""
+    )
+    assert repeat(con, "SELECT f(1)") == [(11,)]
+    with database.connect() as other:
+        other.autocommit = True
+        run(other, f"SET search_path = first, public; {ddl}")
+        monkeypatch.delattr(compilation, "bind_statement")
+        monkeypatch.delattr("exdbsql.engine.routines.plpgsql.parse_body")
+        monkeypatch.delattr("exdbsql.engine.routines.inputs.bind_expression")
+        assert repeat(other, "SELECT f(2)") == [(21,)]
+
+
+def test_a_shared_routine_does_not_keep_its_first_session(con, database):
+    con.execute("CREATE FUNCTION public.f() RETURNS int LANGUAGE plpgsql AS 'BEGIN RETURN n FROM v; END'")
+    with database.connect() as other:
+        assert repeat(other, "SELECT f()") == [(10,)]
+        host = weakref.ref(other._session.host)
+    del other
+    gc.collect()
+    assert host() is None
+
+
+def test_a_routine_sees_the_oid_of_an_equal_new_type(con):
+    con.execute("CREATE FUNCTION f(anyenum) RETURNS oid LANGUAGE plpgsql AS 'BEGIN RETURN pg_typeof($1); END'")
+    for name in ("one", "two"):
+        run(con, f"DROP TYPE mood; CREATE TYPE {name} AS ENUM ('ok'); ALTER TYPE {name} RENAME TO mood")
+        assert repeat(con, "SELECT f('ok'::mood) = 'mood'::regtype::oid") == [(True,)]
+
+
+def test_shared_plans_do_not_keep_a_temporary_table(con):
+    run(con, "CREATE TEMP TABLE own (id int); CREATE INDEX ON own (id)")
+    (index,) = map(weakref.ref, con._session.plans.catalog.table(temporary_name("own")).indexes.values())
+    for statement in [*STATEMENTS, ("SELECT * FROM own", ())]:
+        repeat(con, *statement)
+    con.execute("DROP TABLE own")
+    gc.collect()
+    assert index() is None
