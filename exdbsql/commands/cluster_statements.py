@@ -19,7 +19,7 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.common.result import Answer, Shape
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.tokens import TokenKind
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 DETACH = "DETACH"
 ATTACH = "ATTACH"
@@ -42,7 +42,7 @@ class AlterCluster:
     cluster_id: int = 0
 
 
-def read_alter_cluster(reader: TokenReader) -> AlterCluster:
+def read_alter_cluster(reader: UtilityReader) -> AlterCluster:
     """The statement behind its first two words.
 
     Raises:
@@ -67,16 +67,16 @@ def read_alter_cluster(reader: TokenReader) -> AlterCluster:
         node = reader.integer("a node id")
         reader.expect("rank")
         return AlterCluster(SET_RANK, node=node, rank=reader.integer("a rank"))
-    raise reader.syntax_error(
+    raise reader.error(
         expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], JOIN, STOP, REMOVE NODE, NODE id RANK, UPGRADE "
         "or FORCE RECOVERY"
     )
 
 
-def _read_cluster_id(reader: TokenReader) -> int:
-    token = reader.peek()
+def _read_cluster_id(reader: UtilityReader) -> int:
+    token = reader.token()
     if token is None or token.kind is not TokenKind.STRING or not re.fullmatch("[0-9a-fA-F]{16}", token.value):
-        raise reader.syntax_error(expected="a cluster id of 16 digits in quotes, as SHOW CLUSTER prints it")
+        raise reader.error(expected="a cluster id of 16 digits in quotes, as SHOW CLUSTER prints it")
     return int(reader.take().value, 16)
 
 

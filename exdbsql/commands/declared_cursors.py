@@ -29,7 +29,8 @@ from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.types.utility_reader import UtilityReader
 from exdbsql.schema.values.object_names import with_names
 
 ALL: Final = 2**62
@@ -111,7 +112,7 @@ class OpenCursor:
         return self.rows
 
 
-def read_declare(reader: TokenReader) -> Declare:
+def read_declare(reader: UtilityReader) -> Declare:
     """What follows DECLARE."""
     name = reader.name("the name of a cursor")
     options = set()
@@ -119,9 +120,9 @@ def read_declare(reader: TokenReader) -> Declare:
         if reader.accept("no", "scroll"):
             options.add("no scroll")
         elif option := reader.accept_one_of("binary", "scroll", "insensitive", "asensitive"):
-            options.add(option.value)
+            options.add(option)
         else:
-            raise reader.syntax_error(expected="CURSOR")
+            raise reader.error(expected="CURSOR")
     for one, other in (("scroll", "no scroll"), ("asensitive", "insensitive")):
         if {one, other} <= options:
             raise ProgrammingError(
@@ -131,30 +132,30 @@ def read_declare(reader: TokenReader) -> Declare:
     if not hold:
         reader.accept("without", "hold")
     reader.expect("for")
-    start = reader.offset
-    if reader.peek() is None:
-        raise reader.syntax_error(expected="a query")
-    while reader.peek() is not None:
+    start = reader.start
+    if reader.key == END:
+        raise reader.error(expected="a query")
+    while reader.key != END:
         reader.take()
-    query = reader.slice(start, reader.previous_end())
+    query = reader.slice(start, reader.end)
     scroll = "scroll" in options if options & {"scroll", "no scroll"} else None
     return Declare(name, query, scroll, hold, "binary" in options, reader.text)
 
 
-def read_fetch(reader: TokenReader) -> Fetch:
+def read_fetch(reader: UtilityReader) -> Fetch:
     """What follows FETCH."""
     how, count = _direction(reader)
     reader.accept_one_of("from", "in")
     return Fetch(reader.name("the name of a cursor"), how, count)
 
 
-def read_move(reader: TokenReader) -> Fetch:
+def read_move(reader: UtilityReader) -> Fetch:
     """What follows MOVE."""
     found = read_fetch(reader)
     return Fetch(found.name, found.how, found.count, rows=False)
 
 
-def read_close(reader: TokenReader) -> Close:
+def read_close(reader: UtilityReader) -> Close:
     """What follows CLOSE."""
     return Close(None) if reader.accept("all") else Close(reader.name("the name of a cursor or ALL"))
 
@@ -168,19 +169,19 @@ _PLACES: Final = {
 }
 
 
-def _direction(reader: TokenReader) -> tuple[str, int]:
-    following = reader.peek(1)
+def _direction(reader: UtilityReader) -> tuple[str, int]:
+    following = reader.token(1)
     alone = following is None or following.is_symbol(";")
     if alone:  # FETCH name
         return "forward", 1
     if place := reader.accept_one_of(*_PLACES):
-        return _PLACES[place.value]
+        return _PLACES[place]
     if kind := reader.accept_one_of("absolute", "relative"):
-        return kind.value, reader.integer("a number")
+        return kind, reader.integer("a number")
     if kind := reader.accept_one_of("forward", "backward"):
         if reader.accept("all"):
-            return kind.value, ALL
-        return turned(kind.value, reader.integer("a number")) if reader.next_is_number() else (kind.value, 1)
+            return kind, ALL
+        return turned(kind, reader.integer("a number")) if reader.next_is_number() else (kind, 1)
     if reader.next_is_number():
         return turned("forward", reader.integer("a number"))
     return "forward", 1

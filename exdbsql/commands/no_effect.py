@@ -17,7 +17,8 @@ from exdbsql.schema.model.partition_tree import subtree_of
 from exdbsql.schema.model.row_types import system_table
 from exdbsql.schema.model.search_path import Names, missing_schema
 from exdbsql.schema.model.table import IndexDef
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _RELATION_KINDS: Final = ("table", "index")
 
@@ -122,48 +123,48 @@ def _check_columns(relation: Relation, name: str, names: Names) -> None:
             )
 
 
-def read_vacuum(reader: TokenReader) -> NoEffect:
+def read_vacuum(reader: UtilityReader) -> NoEffect:
     """What follows VACUUM."""
     return _maintenance(reader, "VACUUM", "full", "freeze", "verbose", "analyze", "analyse")
 
 
-def read_analyze(reader: TokenReader) -> NoEffect:
+def read_analyze(reader: UtilityReader) -> NoEffect:
     """What follows ANALYZE."""
     return _maintenance(reader, "ANALYZE", "verbose")
 
 
-def read_reindex(reader: TokenReader) -> NoEffect:
+def read_reindex(reader: UtilityReader) -> NoEffect:
     """What follows REINDEX."""
-    if reader.next_is_symbol("("):
+    if reader.next_is("("):
         reader.inside_parentheses()
     kind = reader.accept_one_of("index", "table", "schema", "database", "system")
     if kind is None:
-        raise reader.syntax_error(expected="INDEX, TABLE, SCHEMA or DATABASE")
+        raise reader.error(expected="INDEX, TABLE, SCHEMA or DATABASE")
     reader.accept("concurrently")
-    if kind.value in _RELATION_KINDS:
-        return NoEffect("REINDEX", (Relation(tuple(reader.dotted_name())),), kind.value)
-    if kind.value == "schema":
+    if kind in _RELATION_KINDS:
+        return NoEffect("REINDEX", (Relation(tuple(reader.dotted_name())),), kind)
+    if kind == "schema":
         return NoEffect("REINDEX", kind="schema", schema=reader.name())
-    if reader.peek() is not None:
+    if reader.key != END:
         reader.name()
-    return NoEffect("REINDEX", kind=kind.value)
+    return NoEffect("REINDEX", kind=kind)
 
 
-def _maintenance(reader: TokenReader, tag: str, *options: str) -> NoEffect:
-    if reader.next_is_symbol("("):
+def _maintenance(reader: UtilityReader, tag: str, *options: str) -> NoEffect:
+    if reader.next_is("("):
         words = [token.value.lower() for token in scan(reader.slice(*reader.inside_parentheses()))]
         given = {word for word, value in pairwise([*words, ","]) if value not in ("false", "off", "0")}
     else:
         given = set(filter(reader.accept, options))
-    relations = () if reader.peek() is None else _relations(reader)
+    relations = () if reader.key == END else _relations(reader)
     analyzes = tag == "ANALYZE" or not given.isdisjoint(("analyze", "analyse"))
     return NoEffect(tag, relations, analyzes=analyzes, skips_locked="skip_locked" in given)
 
 
-def _relations(reader: TokenReader) -> tuple[Relation, ...]:
+def _relations(reader: UtilityReader) -> tuple[Relation, ...]:
     found: list[Relation] = []
-    while not found or reader.accept_symbol(","):
+    while not found or reader.accept(","):
         parts = tuple(reader.dotted_name())
-        columns = read_column_names(reader) if reader.next_is_symbol("(") else []
+        columns = read_column_names(reader) if reader.next_is("(") else []
         found.append(Relation(parts, tuple(column for column, _ in columns)))
     return tuple(found)

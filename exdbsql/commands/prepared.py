@@ -24,9 +24,10 @@ from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.tokens import scan, tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.syntax.parse import is_utility
+from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.sql_types import REAL, TEXT, SqlType, array_of
-from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import is_built_in, read_array_suffix, read_type
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
 @lazy_dataclass(frozen=True)
@@ -73,66 +74,66 @@ class Deallocate:
     name: str | None
 
 
-def read_prepare(reader: TokenReader) -> Prepare:
+def read_prepare(reader: UtilityReader) -> Prepare:
     """What follows PREPARE."""
     if reader.next_is("transaction"):
-        raise reader.not_supported("PREPARE TRANSACTION (two-phase commit)")
+        raise reader.unsupported("PREPARE TRANSACTION (two-phase commit)")
     name = reader.name("a name")
     types: list[str] = []
-    if reader.accept_symbol("("):
+    if reader.accept("("):
         while True:
             types.append(_parameter_type(reader))
-            if not reader.accept_symbol(","):
+            if not reader.accept(","):
                 break
-        reader.expect_symbol(")")
+        reader.expect(")")
     reader.expect("as")
-    if reader.peek() is None:
-        raise reader.syntax_error(expected="a statement")
-    start = reader.offset
-    while reader.peek() is not None:
+    if reader.key == END:
+        raise reader.error(expected="a statement")
+    start = reader.start
+    while reader.key != END:
         reader.take()
-    return Prepare(name, tuple(types), reader.slice(start, reader.previous_end()), source=reader.text)
+    return Prepare(name, tuple(types), reader.slice(start, reader.end), source=reader.text)
 
 
-def read_execute(reader: TokenReader) -> Execute:
+def read_execute(reader: UtilityReader) -> Execute:
     """What follows EXECUTE."""
     name = reader.name("a name")
-    if not reader.next_is_symbol("("):
+    if not reader.next_is("("):
         return Execute(name, ())
     reader.take()
     arguments: list[str] = []
-    depth, start = 0, reader.offset
+    depth, start = 0, reader.start
     while True:
-        if reader.peek() is None:
-            raise reader.syntax_error(expected="a closing parenthesis")
-        token = reader.peek()
+        if reader.key == END:
+            raise reader.error(expected="a closing parenthesis")
+        token = reader.token()
         assert token is not None
         if depth == 0 and token.is_symbol(",", ")"):
             arguments.append(reader.slice(start, token.start).strip())
             reader.take()
             if token.is_symbol(")"):
                 break
-            start = reader.offset
+            start = reader.start
             continue
         depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
         reader.take()
     if any(not argument for argument in arguments):
-        raise reader.syntax_error(expected="a value")
+        raise reader.error(expected="a value")
     return Execute(name, tuple(arguments))
 
 
-def read_explain_execute(reader: TokenReader) -> Execute | None:
+def read_explain_execute(reader: UtilityReader) -> Execute | None:
     """What follows EXPLAIN, or None if it explains another statement than EXECUTE."""
     options = read_explain(reader.text)
     assert options is not None
-    while reader.peek() is not None and reader.offset < options.start:
+    while reader.key != END and reader.start < options.start:
         reader.take()
     if not reader.accept("execute"):
         return None
     return replace(read_execute(reader), explain=reader.text[: options.start])
 
 
-def read_deallocate(reader: TokenReader) -> Deallocate:
+def read_deallocate(reader: UtilityReader) -> Deallocate:
     """What follows DEALLOCATE."""
     reader.accept("prepare")
     return Deallocate(None) if reader.accept("all") else Deallocate(reader.name("a name or ALL"))
@@ -171,7 +172,7 @@ def run_prepared(session: CommandSession, statement: Prepare | Execute | Dealloc
 
 def executed_query(session: CommandSession, text: str) -> tuple[str, tuple[object, ...] | None]:
     """The query and the values for the EXECUTE in a CREATE TABLE AS."""
-    reader = TokenReader(text, tokenize(text))
+    reader = UtilityReader(text, tokenize(text))
     reader.expect("execute")
     statement = read_execute(reader)
     reader.expect_end()
@@ -235,13 +236,13 @@ def _inferred_casts(session: CommandSession, found: Prepare, arguments: list[str
             yield at, wanted
 
 
-def _parameter_type(reader: TokenReader) -> str:
+def _parameter_type(reader: UtilityReader) -> str:
     """Consume the name of a type."""
     if reader.accept("pg_catalog"):
-        reader.expect_symbol(".")
-    first = reader.peek()
+        reader.expect(".")
+    first = reader.token()
     if first is not None and first.value not in ("double", "pg_catalog") and not is_built_in(first.value):
         reader.dotted_name()  # The cast to it resolves the name.
         read_array_suffix(reader)
-        return reader.slice(first.start, reader.previous_end())
+        return reader.slice(first.start, reader.end)
     return str(read_type(reader))

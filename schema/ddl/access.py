@@ -24,8 +24,9 @@ from exdbsql.schema.model.access import ATTRIBUTES, LARGE_OBJECT, access_from_wi
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.schema_objects import PARTS
+from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.sql_types import OID, TIMESTAMPTZ
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 from exdbsql.schema.values.session_zone import in_utc
 
 LOOKAHEAD: Final = 10
@@ -42,10 +43,10 @@ _PRIVILEGES: Final = (
 )
 
 
-def is_access_statement(reader: TokenReader) -> bool:
+def is_access_statement(reader: UtilityReader) -> bool:
     """Whether the next statement is one for AccessParser. Nothing is consumed."""
     words = [
-        t.value if (t := reader.peek(i)) is not None and t.kind is TokenKind.WORD else "" for i in range(LOOKAHEAD)
+        t.value if (t := reader.token(i)) is not None and t.kind is TokenKind.WORD else "" for i in range(LOOKAHEAD)
     ]
     match words:
         case [_, "user", "mapping", "for" | "if", *_]:
@@ -59,15 +60,15 @@ def is_access_statement(reader: TokenReader) -> bool:
             at += 2 if words[at : at + 2] == ["if", "exists"] else 0
             at += 2 if words[at] == "only" else 1
             for symbol, ahead, length in (("(", -1, 1), (".", 0, 2), (")", 0, 1), ("*", 0, 1)):
-                at += length if (token := reader.peek(at + ahead)) is not None and token.is_symbol(symbol) else 0
+                at += length if (token := reader.token(at + ahead)) is not None and token.is_symbol(symbol) else 0
             return words[at : at + 2] == ["owner", "to"]
         case ["alter", kind, *_] if kind in ROUTINE_KINDS:
-            tokens = list(takewhile(bool, map(reader.peek, count())))
+            tokens = list(takewhile(bool, map(reader.token, count())))
             return any(a and b and a.is_word("owner") and b.is_word("to") for a, b in pairwise(tokens))
     return False
 
 
-def read_oid(reader: TokenReader) -> int:
+def read_oid(reader: UtilityReader) -> int:
     """Consume the number of a large object."""
     oid: int = OID.parse(str(reader.integer("an OID")))
     return oid
@@ -76,7 +77,7 @@ def read_oid(reader: TokenReader) -> int:
 class AccessParser:
     """Parses one statement."""
 
-    def __init__(self, reader: TokenReader, current_user: str, session_user: str, database: str = "") -> None:
+    def __init__(self, reader: UtilityReader, current_user: str, session_user: str, database: str = "") -> None:
         self._database = database
         self._schemas: tuple[str, ...] = ()
         self._routines: list[RoutineName] = []
@@ -132,26 +133,23 @@ class AccessParser:
         return "alter role", self._alter_role()
 
     def _list(self, read: Callable[[], str]) -> tuple[str, ...]:
-        found = [read()]
-        while self._reader.accept_symbol(","):
-            found.append(read())
-        return tuple(found)
+        return tuple(self._reader.list_of(lambda _: read()))
 
     def _word(self, expected: str, *words: str) -> str:
-        token = self._reader.accept_one_of(*words)
+        token = self._reader.accept_token(*words)
         if token is None:
-            raise self._reader.syntax_error(expected=expected)
+            raise self._reader.error(expected=expected)
         return token.value
 
     def _string(self) -> Token:
-        token = self._reader.peek()
+        token = self._reader.token()
         if token is None or token.kind is not TokenKind.STRING:
-            raise self._reader.syntax_error(expected="a string constant")
+            raise self._reader.error(expected="a string constant")
         return self._reader.take()
 
     def _role(self) -> str:
         self._reader.accept("group")
-        token = self._reader.accept_one_of("current_user", "current_role", "session_user")
+        token = self._reader.accept_token("current_user", "current_role", "session_user")
         if token is None:
             return self._reader.name("a role name")
         return self._session_user if token.value == "session_user" else self._user
@@ -171,14 +169,14 @@ class AccessParser:
             return actions.RenameRole(name, reader.name("a role name"))
         if verb := reader.accept_one_of("add", "drop"):
             reader.expect("user")
-            return actions.GrantRoles((name,), self._roles(), revoke=verb.value == "drop")
+            return actions.GrantRoles((name,), self._roles(), revoke=verb == "drop")
         if reader.next_is("in", "database"):
-            raise reader.not_supported("ALTER ROLE ... IN DATABASE", hint="Omit the clause.")
+            raise reader.unsupported("ALTER ROLE ... IN DATABASE", hint="Omit the clause.")
         if reader.accept("reset"):
             return actions.ConfigureRole(name, None if reader.accept("all") else self._setting(), None)
         if reader.accept("set"):
             setting = self._setting()
-            if not reader.accept_symbol("="):
+            if not reader.accept("="):
                 reader.expect("to")
             value = read_setting_value(reader, setting)
             return actions.ConfigureRole(name, setting, value)
@@ -186,21 +184,21 @@ class AccessParser:
 
     def _setting(self) -> str:
         name = self._reader.name("the name of a setting").lower()
-        return f"{name}.{self._setting()}" if self._reader.accept_symbol(".") else name
+        return f"{name}.{self._setting()}" if self._reader.accept(".") else name
 
     def _define(self, name: str, defaults: dict[str, Any], *, create: bool) -> actions.DefineRole:
         reader = self._reader
         reader.accept("with")
         options: dict[str, Any] = {}
         memberships = []
-        while reader.peek() is not None:
+        while reader.key != END:
             if create and (reader.accept("in", "role") or reader.accept("in", "group")):
                 memberships.append(actions.GrantRoles(self._roles(), (name,)))
             elif create and (word := reader.accept_one_of("role", "user", "admin")):
-                memberships.append(actions.GrantRoles((name,), self._roles(), admin=word.value == "admin"))
+                memberships.append(actions.GrantRoles((name,), self._roles(), admin=word == "admin"))
             elif reader.accept("connection", "limit"):
                 if reader.integer("a number") != -1:
-                    raise reader.not_supported("a connection limit for a role")
+                    raise reader.unsupported("a connection limit for a role")
             else:
                 option, value = self._option()
                 if option in options:
@@ -221,7 +219,7 @@ class AccessParser:
         if not token.value:
             return None
         if re.fullmatch("md5[0-9a-f]{32}", token.value):
-            raise self._reader.not_supported("an MD5 password hash", at=token, hint="Give the password itself.")
+            raise self._reader.unsupported("an MD5 password hash", at=token, hint="Give the password itself.")
         return token.value if parse_verifier(token.value) else make_verifier(token.value)
 
     def _expiry(self, token: Token) -> datetime | None:
@@ -251,14 +249,14 @@ class AccessParser:
         if self._word("OPTION", "option", "true", "false") != "false":
             return option
         if option != "admin":
-            raise self._reader.not_supported(f"WITH {option.upper()} FALSE")
+            raise self._reader.unsupported(f"WITH {option.upper()} FALSE")
         return ""
 
     # privileges and owners
 
     def _has_objects(self) -> bool:
         at = 0
-        while (token := self._reader.peek(at)) is not None and not token.is_word("on"):
+        while (token := self._reader.token(at)) is not None and not token.is_word("on"):
             at += 1
         return token is not None
 
@@ -276,7 +274,7 @@ class AccessParser:
         grantees = self._roles()
         option = option or (not revoke and reader.accept("with", "grant", "option"))
         if reader.accept("granted", "by") and self._role() != self._user:
-            raise reader.not_supported("a grantor other than the current user")
+            raise reader.unsupported("a grantor other than the current user")
         cascade = revoke and self._cascade()
         return actions.GrantPrivileges(
             kind,
@@ -296,7 +294,7 @@ class AccessParser:
         word = self._word("a privilege", "all", *_PRIVILEGES)
         if word == "all":
             self._reader.accept("privileges")
-        if self._reader.next_is_symbol("("):
+        if self._reader.next_is("("):
             read_column_names(self._reader)
             return ""
         return "TEMPORARY" if word == "temp" else word.upper()
@@ -308,14 +306,14 @@ class AccessParser:
             reader.expect("in", "schema")
             self._schemas = self._list(reader.schema_name)
             return found
-        second = reader.peek(1)
+        second = reader.token(1)
         is_name = second is None or second.is_word("to", "from") or second.is_symbol(",", ".")
-        word = None if is_name else reader.accept_one_of("table", "sequence", "schema", "database", *_OTHER_KINDS)
+        word = None if is_name else reader.accept_token("table", "sequence", "schema", "database", *_OTHER_KINDS)
         kind = "table" if word is None else word.value
         if kind not in _OTHER_KINDS:
             return kind, self._list(lambda: self._name(kind))
         if kind in ROUTINE_KINDS:
-            while not self._routines or reader.accept_symbol(","):
+            while not self._routines or reader.accept(","):
                 self._routines.append(read_routine_name(reader, kind))
             return kind, ()
         if kind == "language" and isinstance(reader, ResolvingReader):  # In a logged text, the statement has no effect.
@@ -323,7 +321,7 @@ class AccessParser:
         if kind == "large" and isinstance(reader, ResolvingReader):
             reader.expect("object")
             return LARGE_OBJECT, self._list(lambda: str(read_oid(reader)))
-        while not (reader.next_is("to") or reader.next_is("from")):
+        while not (reader.key in ("to", "from")):
             reader.take()
         return kind, ()
 
@@ -354,14 +352,14 @@ class AccessParser:
     def _owner(self, kind: str) -> actions.SetOwner:
         reader = self._reader
         if_exists = read_if_exists(reader)
-        in_parentheses = reader.accept("only") and reader.accept_symbol("(")
+        in_parentheses = reader.accept("only") and reader.accept("(")
         name = self._name(kind)
         if in_parentheses:
-            reader.expect_symbol(")")
+            reader.expect(")")
         elif kind == "table":
-            reader.accept_symbol("*")
+            reader.accept("*")
         reader.expect("owner", "to")
         owner = self._role()
-        if reader.next_is_symbol(","):
-            raise reader.not_supported("OWNER TO together with other actions", hint="Use a separate statement.")
+        if reader.next_is(","):
+            raise reader.unsupported("OWNER TO together with other actions", hint="Use a separate statement.")
         return actions.SetOwner(kind, name, owner, if_exists)

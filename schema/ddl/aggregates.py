@@ -9,20 +9,20 @@ from exdbsql.schema.ddl.routine_names import read_arguments, read_function_parts
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Aggregation, Argument, Routine, RoutineName
 from exdbsql.schema.types.sql_types import BOOLEAN
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _FUNCTIONS: Final = ("sfunc", "finalfunc", "combinefunc")
 _VALUES: Final = ("initcond", "parallel", "sspace", "finalfunc_modify")
 _MODES: Final = ("read_only", "shareable", "read_write")
 
 
-def read_aggregate(reader: TokenReader) -> Routine:
+def read_aggregate(reader: UtilityReader) -> Routine:
     """What follows CREATE AGGREGATE."""
     name = stored_routine(reader, read_function_parts(reader))
-    is_old = (third := reader.peek(2)) is not None and third.is_symbol("=")
+    is_old = (third := reader.token(2)) is not None and third.is_symbol("=")
     arguments = () if is_old else read_arguments(reader, is_aggregate=True)[0]
     if any(one.mode in ("out", "inout") for one in arguments):
-        raise reader.not_supported("an output argument of an aggregate")
+        raise reader.unsupported("an output argument of an aggregate")
     options = _read_options(reader)
     for required in ("stype", "sfunc"):
         if required not in options:
@@ -62,33 +62,33 @@ def _choice(options: dict[str, str], name: str, words: tuple[str, ...]) -> str:
     return word
 
 
-def _read_options(reader: TokenReader) -> dict[str, str]:
-    reader.expect_symbol("(")
+def _read_options(reader: UtilityReader) -> dict[str, str]:
+    reader.expect("(")
     options: dict[str, str] = {}
-    while not options or reader.accept_symbol(","):
-        token, name = reader.peek(), reader.name("an option").removesuffix("1")
+    while not options or reader.accept(","):
+        token, name = reader.token(), reader.name("an option").removesuffix("1")
         if name not in (*_FUNCTIONS, *_VALUES, "stype", "basetype", "finalfunc_extra"):
-            raise reader.not_supported(f"the aggregate option {name.upper()}", at=token)
-        if name == "finalfunc_extra" and not reader.next_is_symbol("="):
+            raise reader.unsupported(f"the aggregate option {name.upper()}", at=token)
+        if name == "finalfunc_extra" and not reader.next_is("="):
             options[name] = "true"
             continue
-        reader.expect_symbol("=")
+        reader.expect("=")
         options[name] = _read_value(reader, name)
-    reader.expect_symbol(")")
+    reader.expect(")")
     return options
 
 
-def _read_value(reader: TokenReader, name: str) -> str:
+def _read_value(reader: UtilityReader, name: str) -> str:
     if name in _FUNCTIONS:
         parts, start, end = read_function_parts(reader)
         is_built_in = parts[:-1] == ("pg_catalog",)
         return parts[-1] if is_built_in else stored_routine(reader, (parts, start, end), RoutineName("support", ""))
-    token = reader.peek()
+    token = reader.token()
     if name == "basetype" and token is not None and token.value.lower() == "any":
         return quote_name(reader.take().value.lower())
     if name in ("stype", "basetype"):
         return read_type_text(reader)
-    sign = "-" if reader.accept_symbol("-") else ""
-    if (token := reader.peek()) is None or token.kind is TokenKind.SYMBOL:
-        raise reader.syntax_error(expected="a value")
+    sign = "-" if reader.accept("-") else ""
+    if (token := reader.token()) is None or token.kind is TokenKind.SYMBOL:
+        raise reader.error(expected="a value")
     return sign + reader.take().value

@@ -42,14 +42,14 @@ from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.expressions import check_expression, default_expression, generated_expression
 from exdbsql.schema.model.table import Check, IndexDef, UniqueKey
 from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import read_declared_type
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _CONSTRAINT_WORDS = ("constraint", "primary", "unique", "check", "foreign", "not")
 _FEATURE_WORDS = ("always", "replica", "trigger", "rule", "force", "row", "level", "security", "partition", "schema")
 
 
-def read_alter_table(reader: TokenReader) -> AlterTable:
+def read_alter_table(reader: UtilityReader) -> AlterTable:
     """What follows ALTER TABLE."""
     if_exists = read_if_exists(reader)
     only = reader.next_is("only")
@@ -58,13 +58,11 @@ def read_alter_table(reader: TokenReader) -> AlterTable:
         return AlterTable(name, (action,), if_exists)
     if reader.accept("rename"):
         return AlterTable(name, (_read_rename(reader),), if_exists, only=only)
-    actions = [_read_action(reader, name)]
-    while reader.accept_symbol(","):
-        actions.append(_read_action(reader, name))
+    actions = reader.list_of(lambda _: _read_action(reader, name))
     return AlterTable(name, tuple(actions), if_exists, only=only)
 
 
-def _read_rename(reader: TokenReader) -> AlterAction:
+def _read_rename(reader: UtilityReader) -> AlterAction:
     if reader.accept("to"):
         return RenameTable(reader.name("a table name"))
     constraint = reader.accept("constraint")
@@ -76,12 +74,12 @@ def _read_rename(reader: TokenReader) -> AlterAction:
     return RenameConstraint(old, new) if constraint else RenameColumn(old, new)
 
 
-def _read_action(reader: TokenReader, table: str) -> AlterAction:
-    token = reader.peek()
+def _read_action(reader: UtilityReader, table: str) -> AlterAction:
+    token = reader.token()
     if reader.accept("add"):
         if next_is_exclusion(reader):
             return AddConstraint(read_exclusion(reader, TableDraft(table)))
-        following = reader.peek()
+        following = reader.token()
         if following is not None and following.is_word(*_CONSTRAINT_WORDS):
             return _read_use_index(reader) or _read_add_constraint(reader, table)
         reader.accept("column")
@@ -105,47 +103,47 @@ def _read_action(reader: TokenReader, table: str) -> AlterAction:
     if setting := read_table_setting(reader):
         return setting
     if token is None:
-        raise reader.syntax_error(expected="ADD, DROP, ALTER or RENAME")
+        raise reader.error(expected="ADD, DROP, ALTER or RENAME")
     words = [reader.take().value]
     while word := reader.accept_one_of(*_FEATURE_WORDS):
-        words.append(word.value)
-    raise reader.not_supported(f"ALTER TABLE ... {' '.join(words).upper()}", at=token)
+        words.append(word)
+    raise reader.unsupported(f"ALTER TABLE ... {' '.join(words).upper()}", at=token)
 
 
-def _read_drop(reader: TokenReader, action: type[DropColumn] | type[DropConstraint]) -> AlterAction:
+def _read_drop(reader: UtilityReader, action: type[DropColumn] | type[DropConstraint]) -> AlterAction:
     if_exists = read_if_exists(reader)
     name = reader.name("a name")
     behaviour = reader.accept_one_of("cascade", "restrict")
-    return action(name, if_exists, behaviour is not None and behaviour.value == "cascade")
+    return action(name, if_exists, behaviour == "cascade")
 
 
-def _read_use_index(reader: TokenReader) -> UseIndex | None:
+def _read_use_index(reader: UtilityReader) -> UseIndex | None:
     """``[CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX name``, if it comes next."""
     start = 2 if reader.next_is("constraint") else 0
-    primary = (token := reader.peek(start)) is not None and token.is_word("primary")
+    primary = (token := reader.token(start)) is not None and token.is_word("primary")
     words = ("primary", "key", "using") if primary else ("unique", "using")
-    if not all((token := reader.peek(at)) is not None and token.is_word(word) for at, word in enumerate(words, start)):
+    if not all((token := reader.token(at)) is not None and token.is_word(word) for at, word in enumerate(words, start)):
         return None
     name = reader.name("a constraint name") if reader.accept("constraint") else ""
     reader.expect(*words, "index")
     return UseIndex(name, reader.name("an index name"), primary, *read_timing(reader))
 
 
-def _read_add_constraint(reader: TokenReader, table: str) -> AlterAction:
+def _read_add_constraint(reader: UtilityReader, table: str) -> AlterAction:
     draft = TableDraft(table)
     read_table_constraint(reader, draft)
     if draft.not_null:
         return _add_not_null(reader, draft)
     action = replace(constraints_of(reader, draft)[0], include=tuple(name for name, _ in draft.included))
-    token = reader.peek()
+    token = reader.token()
     if not reader.accept("not", "valid"):
         return action
     if isinstance(action.constraint, UniqueKey | IndexDef):
-        raise reader.not_supported("NOT VALID for a PRIMARY KEY or UNIQUE constraint", at=token)
+        raise reader.unsupported("NOT VALID for a PRIMARY KEY or UNIQUE constraint", at=token)
     return replace(action, constraint=replace(action.constraint, is_valid=False))
 
 
-def _add_not_null(reader: TokenReader, draft: TableDraft) -> AlterAction:
+def _add_not_null(reader: UtilityReader, draft: TableDraft) -> AlterAction:
     """PostgreSQL 18's ``ADD NOT NULL column``. With NOT VALID it becomes a CHECK, because old rows may have NULL."""
     (column,) = draft.not_null
     if not reader.accept("not", "valid"):
@@ -154,7 +152,7 @@ def _add_not_null(reader: TokenReader, draft: TableDraft) -> AlterAction:
     return AddConstraint(check, no_inherit=draft.no_inherit)
 
 
-def _read_add_column(reader: TokenReader, table: str) -> AddColumn:
+def _read_add_column(reader: UtilityReader, table: str) -> AddColumn:
     if_not_exists = read_if_not_exists(reader)
     draft = TableDraft(table)
     read_column(reader, draft)
@@ -168,7 +166,7 @@ def _read_add_column(reader: TokenReader, table: str) -> AddColumn:
     return AddColumn(column, constraints_of(reader, draft), if_not_exists, sequence)
 
 
-def _read_alter_column(reader: TokenReader, table: str) -> AlterAction:
+def _read_alter_column(reader: UtilityReader, table: str) -> AlterAction:
     name = reader.name("a column")
     if reader.accept("type") or reader.accept("set", "data", "type"):
         return _read_set_type(reader, table, name)
@@ -189,7 +187,7 @@ def _read_alter_column(reader: TokenReader, table: str) -> AlterAction:
     return _read_identity_action(reader, name)
 
 
-def _read_identity_action(reader: TokenReader, name: str) -> AlterAction:
+def _read_identity_action(reader: UtilityReader, name: str) -> AlterAction:
     if reader.accept("add", "generated"):
         identity = read_identity_kind(reader)
         reader.expect("as", "identity")
@@ -197,14 +195,14 @@ def _read_identity_action(reader: TokenReader, name: str) -> AlterAction:
     if reader.accept("drop", "identity"):
         return DropIdentity(name, read_if_exists(reader))
     if reader.next_is("set", "expression"):
-        raise reader.not_supported("changing the expression of a generated column")
-    if reader.next_is("set") or reader.next_is("restart"):
+        raise reader.unsupported("changing the expression of a generated column")
+    if reader.key in ("set", "restart"):
         return SetIdentity(name, *read_identity_changes(reader))
-    token = reader.peek()
-    raise reader.not_supported("ALTER COLUMN ... " + (token.value.upper() if token else ""))
+    token = reader.token()
+    raise reader.unsupported("ALTER COLUMN ... " + (token.value.upper() if token else ""))
 
 
-def _read_set_type(reader: TokenReader, table: str, name: str) -> SetType:
+def _read_set_type(reader: UtilityReader, table: str, name: str) -> SetType:
     sql_type, domain = base_and_domain(read_declared_type(reader))
     collation = domain.collation if domain and not reader.next_is("collate") else read_collation(reader, sql_type)
     if not reader.accept("using"):
@@ -216,7 +214,7 @@ def _read_set_type(reader: TokenReader, table: str, name: str) -> SetType:
 
 
 @overridable
-def skip_to_next_action(reader: TokenReader) -> tuple[int, int]:
+def skip_to_next_action(reader: UtilityReader) -> tuple[int, int]:
     """Consume an expression and return its offsets. Unlike in a column's definition, COLLATE continues it."""
     start, end = skip_expression(reader)
     while reader.next_is("collate"):

@@ -7,25 +7,25 @@ from exdbsql.schema.ddl.triggers import read_trigger_name
 from exdbsql.schema.ddl.unsupported import unsupported_object
 from exdbsql.schema.model.ddl_statements import CommentOn, CommentOnRoutine, CommentOnTrigger, DdlStatement, NoEffect
 from exdbsql.schema.model.table import CommentKey
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _WHOLE = ("table", "index", "sequence", "type", "view")
 
 
-def read_comment(reader: TokenReader) -> DdlStatement:
+def read_comment(reader: UtilityReader) -> DdlStatement:
     """What follows COMMENT."""
     reader.expect("on")
-    target = tuple(token.value for token in (reader.peek(), reader.peek(1)) if token is not None)
+    target = tuple(token.value for token in (reader.token(), reader.token(1)) if token is not None)
     if target == ("schema", "public") and reader.accept("schema"):
         reader.name()
         read_comment_text(reader)
         return NoEffect("COMMENT")
     if kind := reader.accept_one_of(*ROUTINE_KINDS):
-        return CommentOnRoutine(read_routine_name(reader, kind.value), read_comment_text(reader))
+        return CommentOnRoutine(read_routine_name(reader, kind), read_comment_text(reader))
     if reader.accept("trigger"):
         return CommentOnTrigger(*read_trigger_name(reader), read_comment_text(reader))
     if whole := reader.accept_one_of(*_WHOLE):
-        key = CommentKey(whole.value.upper(), read_relation_name(reader))
+        key = CommentKey(whole.upper(), read_relation_name(reader))
     elif reader.accept("domain"):
         key = CommentKey("TYPE", read_relation_name(reader))
     elif reader.accept("materialized", "view"):
@@ -39,20 +39,24 @@ def read_comment(reader: TokenReader) -> DdlStatement:
     elif reader.accept("constraint"):
         name = reader.name("a constraint name")
         reader.expect("on")
-        if reader.next_is("domain") and (after := reader.peek(1)) and not (after.is_word("is") or after.is_symbol(".")):
-            raise reader.not_supported("COMMENT ON CONSTRAINT ... ON DOMAIN")
+        if (
+            reader.next_is("domain")
+            and (after := reader.token(1))
+            and not (after.is_word("is") or after.is_symbol("."))
+        ):
+            raise reader.unsupported("COMMENT ON CONSTRAINT ... ON DOMAIN")
         key = CommentKey("CONSTRAINT", read_relation_name(reader), name)
     else:
         raise unsupported_object(reader, "COMMENT ON", None)
     return CommentOn(key, read_comment_text(reader))
 
 
-def read_comment_text(reader: TokenReader) -> str | None:
+def read_comment_text(reader: UtilityReader) -> str | None:
     """Consume IS and the text. An empty text removes the comment, as NULL does."""
     reader.expect("is")
     if reader.accept("null"):
         return None
-    token = reader.peek()
+    token = reader.token()
     if token is None or token.kind is not TokenKind.STRING:
-        raise reader.syntax_error(expected="a string constant or NULL")
+        raise reader.error(expected="a string constant or NULL")
     return reader.take().value or None

@@ -20,7 +20,7 @@ from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Column, ForeignKey, Identity, IndexDef, UniqueKey
 from exdbsql.schema.model.table_rules import require_new_constraint, require_single_primary_key
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 # Where a DEFAULT's expression ends: PostgreSQL's b_expr cannot hold these outside parentheses.
 _AFTER_DEFAULT: Final = (
@@ -72,23 +72,23 @@ class TableDraft:
             self.uniques.append(key)
 
 
-def read_constraint_name(reader: TokenReader, draft: TableDraft) -> str:
+def read_constraint_name(reader: UtilityReader, draft: TableDraft) -> str:
     """Consume ``CONSTRAINT name`` if it comes next. Return the name, or ""."""
     if not reader.accept("constraint"):
         return ""
-    token = reader.peek()
+    token = reader.token()
     name = reader.name("a constraint name")
-    with reader.at(token):
+    with reader.locating(token):
         require_new_constraint(draft.name, name, draft.constraint_names)
     draft.constraint_names.append(name)
     return name
 
 
-def read_table_constraint(reader: TokenReader, draft: TableDraft) -> bool:
+def read_table_constraint(reader: UtilityReader, draft: TableDraft) -> bool:
     """Consumes a constraint of the table, if one comes next. :mod:`.exclusions` reads EXCLUDE."""
     named = reader.next_is("constraint")
     name = read_constraint_name(reader, draft)
-    token = reader.peek()
+    token = reader.token()
     if reader.accept("foreign", "key"):
         columns = tuple(column for column, _ in read_column_names(reader))
         reader.expect("references")
@@ -105,32 +105,32 @@ def read_table_constraint(reader: TokenReader, draft: TableDraft) -> bool:
         draft.not_null.append(reader.name("a column name"))
         draft.no_inherit |= reader.accept("no", "inherit")
     elif named:
-        raise reader.syntax_error(expected="PRIMARY KEY, UNIQUE, CHECK, EXCLUDE or FOREIGN KEY")
+        raise reader.error(expected="PRIMARY KEY, UNIQUE, CHECK, EXCLUDE or FOREIGN KEY")
     else:
         return False
     _refuse_timing(reader)
     return True
 
 
-def _read_table_key(reader: TokenReader, draft: TableDraft, name: str, *, primary: bool, at: Token | None) -> None:
+def _read_table_key(reader: UtilityReader, draft: TableDraft, name: str, *, primary: bool, at: Token | None) -> None:
     if reader.next_is("using"):
-        raise reader.not_supported("USING INDEX in CREATE TABLE")
+        raise reader.unsupported("USING INDEX in CREATE TABLE")
     nulls_equal = not primary and _read_nulls_not_distinct(reader)
     parts = read_column_names(reader)
     draft.key_columns.append(parts)
     if reader.accept("include"):
         draft.included += read_column_names(reader)
     key = UniqueKey(name, tuple(column for column, _ in parts), *_read_key_options(reader), nulls_equal)
-    with reader.at(at):
+    with reader.locating(at):
         draft.add_key(key, primary=primary)
 
 
-def read_column_constraint(reader: TokenReader, draft: TableDraft, seen: set[str]) -> bool:
+def read_column_constraint(reader: UtilityReader, draft: TableDraft, seen: set[str]) -> bool:
     """Consumes a constraint of the newest column, if one comes next; `seen` holds those that may come only once."""
     named = reader.next_is("constraint")
     name = read_constraint_name(reader, draft)
     column = draft.columns[-1]
-    token = reader.peek()
+    token = reader.token()
     if not named and reader.next_is("collate"):
         draft.columns[-1] = replace(column, collation=read_collation(reader, column.type))
         return True
@@ -144,18 +144,18 @@ def read_column_constraint(reader: TokenReader, draft: TableDraft, seen: set[str
         _once(reader, token, seen, "null", against="not null", column=column)
     elif reader.accept("default"):
         if "default" in seen:
-            with reader.at(token):
+            with reader.locating(token):
                 message = f'multiple default values specified for column "{column.name}"'
                 raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
         seen.add("default")
-        with reader.at(token):
+        with reader.locating(token):
             _refuse_second_value(column, draft)
         draft.columns[-1] = replace(column, default=_read_default(reader, column))
     elif reader.accept("primary"):
         reader.expect("key")
         _once(reader, token, seen, "not null", against="null", column=column)
         key = UniqueKey(name, (column.name,), *_read_key_options(reader))
-        with reader.at(token):
+        with reader.locating(token):
             draft.add_key(key, primary=True)
     elif reader.accept("unique"):
         nulls_equal = _read_nulls_not_distinct(reader)
@@ -166,11 +166,11 @@ def read_column_constraint(reader: TokenReader, draft: TableDraft, seen: set[str
     elif reader.accept("references"):
         draft.foreign_keys.append(read_references(reader, name, (column.name,)))
     elif reader.accept("generated"):
-        with reader.at(token):
+        with reader.locating(token):
             _refuse_second_value(column, draft)
         _read_generated(reader, draft)
     elif named:
-        raise reader.syntax_error(expected="NOT NULL, DEFAULT, PRIMARY KEY, UNIQUE, CHECK or REFERENCES")
+        raise reader.error(expected="NOT NULL, DEFAULT, PRIMARY KEY, UNIQUE, CHECK or REFERENCES")
     else:
         return _expect_column_end(reader)
     _refuse_timing(reader)
@@ -184,7 +184,7 @@ def _refuse_second_value(column: Column, draft: TableDraft) -> None:
         raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
 
 
-def _read_generated(reader: TokenReader, draft: TableDraft) -> None:
+def _read_generated(reader: UtilityReader, draft: TableDraft) -> None:
     """What follows GENERATED: an expression that is STORED, or IDENTITY with options of its sequence."""
     column = draft.columns[-1]
     always = reader.accept("always")
@@ -193,7 +193,7 @@ def _read_generated(reader: TokenReader, draft: TableDraft) -> None:
     reader.expect("as")
     if reader.accept("identity"):
         if not column.type.is_integer:
-            with reader.at(reader.offset):
+            with reader.locating(reader.start):
                 message = "identity column type must be smallint, integer, or bigint"
                 raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
         options = read_sequence_options(reader, in_parentheses=True)
@@ -202,53 +202,55 @@ def _read_generated(reader: TokenReader, draft: TableDraft) -> None:
         draft.columns[-1] = replace(column, not_null=True, identity=identity)
         return
     if not always:
-        raise reader.syntax_error(expected="IDENTITY")
+        raise reader.error(expected="IDENTITY")
     draft.generated.append((column.name, *reader.inside_parentheses()))
     draft.columns[-1] = replace(column, generated="")  # the text comes once all columns are known
     reader.expect("stored")
 
 
-def _once(reader: TokenReader, token: Token | None, seen: set[str], what: str, *, against: str, column: Column) -> None:
+def _once(
+    reader: UtilityReader, token: Token | None, seen: set[str], what: str, *, against: str, column: Column
+) -> None:
     """Notes NULL or NOT NULL; raises where the column has the other one already."""
     if against in seen:
-        with reader.at(token):
+        with reader.locating(token):
             message = f'conflicting NULL/NOT NULL declarations for column "{column.name}"'
             raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
     seen.add(what)
 
 
-def _expect_column_end(reader: TokenReader) -> bool:
-    token = reader.peek()
+def _expect_column_end(reader: UtilityReader) -> bool:
+    token = reader.token()
     if token is None or token.is_symbol(",", ")"):
         return False
     hint = None
     if token.is_word("auto_increment", "autoincrement", "identity"):
         hint = "Supply the key values from the application."
-    raise reader.syntax_error(hint=hint)
+    raise reader.error(hint=hint)
 
 
-def _read_default(reader: TokenReader, column: Column) -> str | None:
+def _read_default(reader: UtilityReader, column: Column) -> str | None:
     start, end = skip_expression(reader)
     with within(reader, start):
         return default_expression(reader.slice(start, end), column.type) or ("NULL" if column.domain else None)
 
 
-def skip_expression(reader: TokenReader) -> tuple[int, int]:
+def skip_expression(reader: UtilityReader) -> tuple[int, int]:
     """Consumes an expression up to the next constraint, comma or closing parenthesis; gives its offsets."""
-    start, depth, cases, first = reader.offset, 0, 0, True
+    start, depth, cases, first = reader.start, 0, 0, True
     previous = None
-    while (token := reader.peek()) is not None:
+    while (token := reader.token()) is not None:
         if depth == 0 and (token.is_symbol(",", ")")):
             break
         goes_on = first or depth or cases or (previous is not None and previous.is_word("is"))
-        if token.is_word(*_AFTER_DEFAULT) and not (goes_on or continues_expression(previous, token, reader.peek(1))):
+        if token.is_word(*_AFTER_DEFAULT) and not (goes_on or continues_expression(previous, token, reader.token(1))):
             break
         depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
         cases += token.is_word("case") - token.is_word("end")
         previous, first = reader.take(), False
     if first:
-        raise reader.syntax_error(expected="an expression")
-    return start, reader.previous_end()
+        raise reader.error(expected="an expression")
+    return start, reader.end
 
 
 @overridable
@@ -265,7 +267,7 @@ def continues_expression(previous: Token | None, token: Token, following: Token 
 class within:
     """Converts error positions from offsets in an expression to offsets in the whole text."""
 
-    def __init__(self, reader: TokenReader, start: int) -> None:
+    def __init__(self, reader: UtilityReader, start: int) -> None:
         self._reader = reader
         self._start = start
 
@@ -279,23 +281,23 @@ class within:
             problem.statement = self._reader.text
 
 
-def _refuse_timing(reader: TokenReader) -> None:
+def _refuse_timing(reader: UtilityReader) -> None:
     """Raises for DEFERRABLE and its like behind what is always checked at once: CHECK, NOT NULL, DEFAULT."""
     for words in (("not", "deferrable"), ("deferrable",), ("initially",)):
         if reader.next_is(*words):
             message = f"misplaced {' '.join(words).upper()} clause"
-            with reader.at(reader.peek()):
+            with reader.locating(reader.token()):
                 raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
 
 
-def _read_key_options(reader: TokenReader) -> tuple[bool, bool]:
+def _read_key_options(reader: UtilityReader) -> tuple[bool, bool]:
     """Consume the storage options of a key's index, then return the result of `read_timing`."""
     accept_parameters(reader)
     accept_tablespace(reader, "using", "index")
     return read_timing(reader)
 
 
-def _read_nulls_not_distinct(reader: TokenReader) -> bool:
+def _read_nulls_not_distinct(reader: UtilityReader) -> bool:
     if reader.accept("nulls", "not", "distinct"):
         return True
     reader.accept("nulls", "distinct")

@@ -18,13 +18,14 @@ from exdbsql.schema.model.expressions import (
     default_expression,
 )
 from exdbsql.schema.model.references import referenced_relations
+from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
-from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import is_built_in, read_declared_type
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
-def read_create_domain(reader: TokenReader) -> CreateDomain:
+def read_create_domain(reader: UtilityReader) -> CreateDomain:
     """What follows CREATE DOMAIN."""
     name = read_relation_name(reader)
     reader.accept("as")
@@ -32,7 +33,7 @@ def read_create_domain(reader: TokenReader) -> CreateDomain:
     domain = Domain(name, base=base, parent=parent)
     if parent is not None:
         domain = replace(domain, default=parent.default, collation=parent.collation)
-    while reader.peek() is not None:
+    while reader.key != END:
         if reader.accept("default"):
             domain = _with_default(reader, domain)
         elif reader.next_is("collate"):
@@ -44,9 +45,9 @@ def read_create_domain(reader: TokenReader) -> CreateDomain:
     return CreateDomain(domain)
 
 
-def read_alter_domain(reader: TokenReader) -> AlterDomain | AlterType:
+def read_alter_domain(reader: UtilityReader) -> AlterDomain | AlterType:
     """What follows ALTER DOMAIN."""
-    with reader.at(reader.peek()):
+    with reader.locating(reader.token()):
         found = reader.user_type(is_built_in)
         if found is None:
             raise type_missing(".".join(reader.dotted_name()), ())
@@ -56,7 +57,7 @@ def read_alter_domain(reader: TokenReader) -> AlterDomain | AlterType:
     return AlterDomain(domain, _altered(reader, domain))
 
 
-def _altered(reader: TokenReader, domain: Domain) -> Domain:
+def _altered(reader: UtilityReader, domain: Domain) -> Domain:
     if reader.accept("add"):
         return _with_constraint(reader, domain)
     if reader.accept("set", "default"):
@@ -68,18 +69,18 @@ def _altered(reader: TokenReader, domain: Domain) -> Domain:
             return replace(domain, not_null=word == "set")
     verb = reader.accept_one_of("drop", "rename", "validate")
     if verb is None:
-        raise reader.syntax_error(expected="ADD, DROP, RENAME, SET or VALIDATE")
+        raise reader.error(expected="ADD, DROP, RENAME, SET or VALIDATE")
     reader.expect("constraint")
-    if_exists = verb.is_word("drop") and read_if_exists(reader)
+    if_exists = verb == "drop" and read_if_exists(reader)
     name = reader.name("a constraint name")
     checks = {check.name: check for check in domain.checks}
     if name not in checks and not if_exists:
         message = f'constraint "{name}" of domain "{domain.name}" does not exist'
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
-    if verb.is_word("drop"):
+    if verb == "drop":
         reader.accept_one_of("cascade", "restrict")
         checks.pop(name, None)
-    elif verb.is_word("rename"):
+    elif verb == "rename":
         reader.expect("to")
         checks[name] = checks[name]._replace(name=_read_new_name(reader, domain))
     else:
@@ -87,21 +88,21 @@ def _altered(reader: TokenReader, domain: Domain) -> Domain:
     return replace(domain, checks=tuple(sorted(checks.values())))
 
 
-def _with_default(reader: TokenReader, domain: Domain) -> Domain:
+def _with_default(reader: UtilityReader, domain: Domain) -> Domain:
     start, end = skip_expression(reader)
     with within(reader, start):
         default = default_expression(reader.slice(start, end), domain.base)
     return replace(domain, default=default and _independent(reader, default))
 
 
-def _with_constraint(reader: TokenReader, domain: Domain) -> Domain:
+def _with_constraint(reader: UtilityReader, domain: Domain) -> Domain:
     name = _read_new_name(reader, domain) if reader.accept("constraint") else _generated_name(domain)
     if reader.accept("not", "null"):
         return replace(domain, not_null=True)
     if not domain.not_null and reader.accept("null"):
         return domain
     if not reader.accept("check"):
-        raise reader.syntax_error(expected="CHECK or NOT NULL")
+        raise reader.error(expected="CHECK or NOT NULL")
     start, end = reader.inside_parentheses()
     with within(reader, start):
         expression = check_expression(reader.slice(start, end), "", (VALUE,))
@@ -109,13 +110,13 @@ def _with_constraint(reader: TokenReader, domain: Domain) -> Domain:
     return replace(domain, checks=tuple(sorted((*domain.checks, check))))
 
 
-def _independent(reader: TokenReader, expression: str) -> str:
+def _independent(reader: UtilityReader, expression: str) -> str:
     if referenced_relations(expression):
-        raise reader.not_supported("a sequence or another relation in the definition of a domain")
+        raise reader.unsupported("a sequence or another relation in the definition of a domain")
     return expression
 
 
-def _read_new_name(reader: TokenReader, domain: Domain) -> str:
+def _read_new_name(reader: UtilityReader, domain: Domain) -> str:
     name = reader.name("a constraint name")
     if any(check.name == name for check in domain.checks):
         message = f'constraint "{name}" for domain "{domain.name}" already exists'

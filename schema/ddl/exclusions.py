@@ -8,60 +8,60 @@ from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.ddl.storage import accept_tablespace, read_parameters
 from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.table import Exclusion, IndexColumn, IndexDef
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
-def next_is_exclusion(reader: TokenReader) -> bool:
+def next_is_exclusion(reader: UtilityReader) -> bool:
     """Whether an EXCLUDE constraint comes next, and not a column of that name."""
     start = 2 if reader.next_is("constraint") else 0
-    word, following = reader.peek(start), reader.peek(start + 1)
+    word, following = reader.token(start), reader.token(start + 1)
     if word is None or not word.is_word("exclude"):
         return False
     return start > 0 or (following is not None and (following.is_word("using") or following.is_symbol("(")))
 
 
-def read_exclusion(reader: TokenReader, draft: TableDraft) -> IndexDef:
+def read_exclusion(reader: UtilityReader, draft: TableDraft) -> IndexDef:
     """``[CONSTRAINT name] EXCLUDE [USING method] (element WITH operator, ...)`` and the clauses that follow."""
     name = read_constraint_name(reader, draft)
     reader.expect("exclude")
     method = read_index_method(reader, unique=False) if reader.accept("using") else "btree"
     columns: list[IndexColumn] = []
     operators: list[str] = []
-    reader.expect_symbol("(")
-    while not columns or reader.accept_symbol(","):
+    reader.expect("(")
+    while not columns or reader.accept(","):
         columns.append(read_index_column(reader, draft.name, []))
         reader.expect("with")
         operators.append(_read_operator(reader))
-    reader.expect_symbol(")")
+    reader.expect(")")
     include = tuple(column for column, _ in read_column_names(reader)) if reader.accept("include") else ()
     options = read_parameters(reader) if reader.accept("with") else {}
     accept_tablespace(reader, "using", "index")
     condition = _read_condition(reader, draft.name) if reader.accept("where") else None
     exclusion = Exclusion(tuple(operators), *read_timing(reader))
     if reader.next_is("not", "valid"):
-        raise reader.not_supported("NOT VALID for an EXCLUDE constraint")
+        raise reader.unsupported("NOT VALID for an EXCLUDE constraint")
     return IndexDef(
         name, draft.name, tuple(columns), False, condition, include, False, method, tuple(options.items()), exclusion
     )
 
 
-def _read_operator(reader: TokenReader) -> str:
+def _read_operator(reader: UtilityReader) -> str:
     is_wrapped = reader.accept("operator")
     if is_wrapped:
-        reader.expect_symbol("(")
-    if (second := reader.peek(1)) is not None and second.is_symbol("."):  # An extension's operator is in every schema.
+        reader.expect("(")
+    if reader.peek() == ".":  # An extension's operator is in every schema.
         reader.name("a schema")
-        reader.expect_symbol(".")
-    token = reader.peek()
+        reader.expect(".")
+    token = reader.token()
     if token is None or token.kind is not TokenKind.SYMBOL or token.is_symbol("(", ")", "[", "]", ",", ".", ";", "::"):
-        raise reader.syntax_error(expected="an operator")
+        raise reader.error(expected="an operator")
     reader.take()
     if is_wrapped:
-        reader.expect_symbol(")")
+        reader.expect(")")
     return "<>" if token.value == "!=" else token.value
 
 
-def _read_condition(reader: TokenReader, table: str) -> str:
+def _read_condition(reader: UtilityReader, table: str) -> str:
     start, end = reader.inside_parentheses()
     with within(reader, start):
         return check_expression(reader.slice(start, end), table, None, "index predicates")

@@ -12,13 +12,13 @@ from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists
 from exdbsql.schema.ddl.resolving_reader import ResolvingReader
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _BUILT_IN: Final = ("plpgsql", "pg_stat_statements")
 """Every database has them, and no statement changes them."""
 
 
-def read_extension_statement(reader: TokenReader) -> ddl.DdlStatement | None:
+def read_extension_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
     if reader.accept("create", "extension"):
         return _read_create(reader)
@@ -32,29 +32,29 @@ def read_extension_statement(reader: TokenReader) -> ddl.DdlStatement | None:
     return None
 
 
-def _read_name(reader: TokenReader) -> str:
-    token = reader.peek()
+def _read_name(reader: UtilityReader) -> str:
+    token = reader.token()
     return reader.name() if token is not None and token.value in _BUILT_IN else reader.schema_name()
 
 
-def _read_version(reader: TokenReader) -> str:
-    token = reader.peek()
+def _read_version(reader: UtilityReader) -> str:
+    token = reader.token()
     return reader.take().value if token is not None and token.kind is TokenKind.STRING else reader.name("a version")
 
 
-def _read_create(reader: TokenReader) -> ddl.DdlStatement:
-    if_not_exists, token = read_if_not_exists(reader), reader.peek()
+def _read_create(reader: UtilityReader) -> ddl.DdlStatement:
+    if_not_exists, token = read_if_not_exists(reader), reader.token()
     if token is not None and token.value in _BUILT_IN:
         return _read_built_in(reader, if_not_exists=if_not_exists)
     name = reader.schema_name()
     if bare_name(name) not in extensions():
         hint = f"The available extensions are {', '.join(sorted([*extensions(), *_BUILT_IN]))}."
-        raise reader.not_supported(f'the extension "{bare_name(name)}"', at=token, hint=hint)
+        raise reader.unsupported(f'the extension "{bare_name(name)}"', at=token, hint=hint)
     reader.accept("with")
     options: dict[str, str] = {}
-    while option := reader.accept_one_of("schema", "version", "cascade"):
+    while option := reader.accept_token("schema", "version", "cascade"):
         if option.value in options:
-            with reader.at(option):
+            with reader.locating(option):
                 raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
         read = reader.schema_name if option.is_word("schema") else partial(_read_version, reader)
         options[option.value] = "" if option.is_word("cascade") else read()
@@ -64,17 +64,17 @@ def _read_create(reader: TokenReader) -> ddl.DdlStatement:
     return ddl.CreateExtension(name, schema, options.get("version"), if_not_exists)
 
 
-def _read_built_in(reader: TokenReader, *, if_not_exists: bool) -> ddl.NoEffect:
+def _read_built_in(reader: UtilityReader, *, if_not_exists: bool) -> ddl.NoEffect:
     if reader.name() == "plpgsql" and not if_not_exists:
         raise ProgrammingError('extension "plpgsql" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
     reader.accept("with")
     while option := reader.accept_one_of("schema", "version", "cascade"):
-        if not option.is_word("cascade") and reader.take().kind is TokenKind.SYMBOL:
-            raise reader.syntax_error()
+        if not option == "cascade" and reader.take().kind is TokenKind.SYMBOL:
+            raise reader.error()
     return ddl.NoEffect("CREATE EXTENSION")
 
 
-def _read_alter(reader: TokenReader) -> ddl.DdlStatement:
+def _read_alter(reader: UtilityReader) -> ddl.DdlStatement:
     name = _read_name(reader)
     if reader.accept("update"):
         version = _read_version(reader) if reader.accept("to") else None
@@ -83,19 +83,17 @@ def _read_alter(reader: TokenReader) -> ddl.DdlStatement:
         if version is None:
             return ddl.NoEffect("ALTER EXTENSION")
     if name in _BUILT_IN:
-        raise reader.not_supported(f"altering the extension {name}")
-    if word := reader.accept_one_of("add", "drop"):
-        raise reader.not_supported(f"ALTER EXTENSION ... {word.value.upper()}", at=word)
+        raise reader.unsupported(f"altering the extension {name}")
+    if word := reader.accept_token("add", "drop"):
+        raise reader.unsupported(f"ALTER EXTENSION ... {word.value.upper()}", at=word)
     reader.expect("set", "schema")
     return ddl.AlterExtension(name, reader.schema_name(), None)
 
 
-def _read_drop(reader: TokenReader) -> ddl.DropExtension:
-    if_exists, names = read_if_exists(reader), [_read_name(reader)]
-    while reader.accept_symbol(","):
-        names.append(_read_name(reader))
+def _read_drop(reader: UtilityReader) -> ddl.DropExtension:
+    if_exists, names = read_if_exists(reader), reader.list_of(_read_name)
     cascade = not reader.accept("restrict") and reader.accept("cascade")
     for name in () if if_exists else names:
         if name in _BUILT_IN:
-            raise reader.not_supported(f"dropping the extension {name}")
+            raise reader.unsupported(f"dropping the extension {name}")
     return ddl.DropExtension(tuple(name for name in names if name not in _BUILT_IN), if_exists, cascade)

@@ -4,18 +4,18 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.names import read_column_names, read_relation_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import ForeignKey, ReferentialAction
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
-def read_references(reader: TokenReader, name: str, columns: tuple[str, ...]) -> ForeignKey:
+def read_references(reader: UtilityReader, name: str, columns: tuple[str, ...]) -> ForeignKey:
     """What follows REFERENCES. Raises ProgrammingError 42830 where the numbers of columns differ."""
-    token = reader.peek()
+    token = reader.token()
     parent = read_relation_name(reader)
-    following = reader.peek()
+    following = reader.token()
     listed = following is not None and following.is_symbol("(")
     parent_columns = tuple(column for column, _ in read_column_names(reader)) if listed else ()
     if listed and len(parent_columns) != len(columns):
-        with reader.at(token):
+        with reader.locating(token):
             message = "number of referencing and referenced columns for foreign key disagree"
             raise ProgrammingError(message, sqlstate=sqlstate.INVALID_FOREIGN_KEY)
     match_full = _read_match(reader)
@@ -26,44 +26,44 @@ def read_references(reader: TokenReader, name: str, columns: tuple[str, ...]) ->
     )
 
 
-def _read_match(reader: TokenReader) -> bool:
+def _read_match(reader: UtilityReader) -> bool:
     if not reader.accept("match"):
         return False
     if reader.next_is("partial"):
-        raise reader.not_supported("MATCH PARTIAL")
+        raise reader.unsupported("MATCH PARTIAL")
     if reader.accept("full"):
         return True
     reader.expect("simple")
     return False
 
 
-def _read_actions(reader: TokenReader) -> tuple[ReferentialAction, ReferentialAction, tuple[str, ...]]:
+def _read_actions(reader: UtilityReader) -> tuple[ReferentialAction, ReferentialAction, tuple[str, ...]]:
     actions = {"delete": ReferentialAction.NO_ACTION, "update": ReferentialAction.NO_ACTION}
     set_columns: tuple[str, ...] = ()
     while reader.accept("on"):
         event = reader.accept_one_of("delete", "update")
         if event is None:
-            raise reader.syntax_error(expected="DELETE or UPDATE")
-        actions[event.value] = _read_action(reader)
-        following = reader.peek()
+            raise reader.error(expected="DELETE or UPDATE")
+        actions[event] = _read_action(reader)
+        following = reader.token()
         if following is not None and following.is_symbol("("):
-            sets = actions[event.value] in (ReferentialAction.SET_NULL, ReferentialAction.SET_DEFAULT)
-            if sets and event.value == "update":
-                raise reader.not_supported("a column list after ON UPDATE SET")
+            sets = actions[event] in (ReferentialAction.SET_NULL, ReferentialAction.SET_DEFAULT)
+            if sets and event == "update":
+                raise reader.unsupported("a column list after ON UPDATE SET")
             if not sets:
-                raise reader.syntax_error(hint="Columns can follow ON DELETE SET NULL and ON DELETE SET DEFAULT only.")
+                raise reader.error(hint="Columns can follow ON DELETE SET NULL and ON DELETE SET DEFAULT only.")
             set_columns = tuple(column for column, _ in read_column_names(reader))
     return actions["delete"], actions["update"], set_columns
 
 
-def _read_action(reader: TokenReader) -> ReferentialAction:
+def _read_action(reader: UtilityReader) -> ReferentialAction:
     for action in ReferentialAction:
         if reader.accept(*action.value.lower().split()):
             return action
-    raise reader.syntax_error(expected="NO ACTION, RESTRICT, CASCADE, SET NULL or SET DEFAULT")
+    raise reader.error(expected="NO ACTION, RESTRICT, CASCADE, SET NULL or SET DEFAULT")
 
 
-def read_timing(reader: TokenReader) -> tuple[bool, bool]:
+def read_timing(reader: UtilityReader) -> tuple[bool, bool]:
     """Whether the constraint is deferrable, and whether it is deferred at first."""
     deferrable, deferred = None, None
     while True:
@@ -74,7 +74,7 @@ def read_timing(reader: TokenReader) -> tuple[bool, bool]:
         elif reader.accept("initially", "immediate"):
             deferred = False
         elif deferrable is False and reader.next_is("initially", "deferred"):
-            raise reader.syntax_error(hint="A constraint that is INITIALLY DEFERRED must be DEFERRABLE.")
+            raise reader.error(hint="A constraint that is INITIALLY DEFERRED must be DEFERRABLE.")
         elif reader.accept("initially", "deferred"):
             deferred = True
         else:

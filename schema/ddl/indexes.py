@@ -13,11 +13,12 @@ from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.printer import options_sql
 from exdbsql.schema.model.table import BUILT_IN_METHODS, IndexColumn, IndexDef
 from exdbsql.schema.model.table_rules import require_key_column
+from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.collations import is_collation
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
-def read_create_index(reader: TokenReader) -> CreateIndex:
+def read_create_index(reader: UtilityReader) -> CreateIndex:
     """What follows CREATE, from [UNIQUE] INDEX on."""
     unique = reader.accept("unique")
     reader.expect("index")
@@ -41,24 +42,24 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     return CreateIndex(index, if_not_exists, concurrently, only=only)
 
 
-def _read_columns(reader: TokenReader, table: str) -> tuple[IndexColumn, ...]:
+def _read_columns(reader: UtilityReader, table: str) -> tuple[IndexColumn, ...]:
     columns: list[IndexColumn] = []
-    reader.expect_symbol("(")
+    reader.expect("(")
     while True:
         columns.append(read_index_column(reader, table, columns))
-        if not reader.accept_symbol(","):
+        if not reader.accept(","):
             break
-    reader.expect_symbol(")")
+    reader.expect(")")
     return tuple(columns)
 
 
-def read_index_column(reader: TokenReader, table: str, before: list[IndexColumn]) -> IndexColumn:
+def read_index_column(reader: UtilityReader, table: str, before: list[IndexColumn]) -> IndexColumn:
     """One part of a key, which follows those in `before`."""
-    token = reader.peek()
+    token = reader.token()
     name, expression = "", read_key_expression(reader, table, "index expressions")
     if expression is None:
         name = reader.name("a column")
-        with reader.at(token):
+        with reader.locating(token):
             # Whether the column exists is for the dictionary to say; that it comes once is seen here.
             require_key_column(name, (name,), [column.name for column in before])
     collation = read_collation_name(reader) if reader.accept("collate") else None
@@ -72,61 +73,61 @@ def read_index_column(reader: TokenReader, table: str, before: list[IndexColumn]
     )
 
 
-def read_key_expression(reader: TokenReader, table: str, place: str) -> str | None:
+def read_key_expression(reader: UtilityReader, table: str, place: str) -> str | None:
     """Consume an expression in parentheses or a call of a function, if one comes next."""
-    token, following = reader.peek(), reader.peek(1)
+    token, following = reader.token(), reader.token(1)
     if token is None or not (token.is_symbol("(") or (following is not None and following.is_symbol("(", "."))):
         return None
     start = token.start
     if not token.is_symbol("("):
         reader.take()
-        if reader.accept_symbol("."):
+        if reader.accept("."):
             reader.take()
     reader.inside_parentheses()
     with within(reader, start):
-        return check_expression(reader.slice(start, reader.previous_end()), table, None, place)
+        return check_expression(reader.slice(start, reader.end), table, None, place)
 
 
-def _read_direction(reader: TokenReader) -> tuple[bool, bool]:
+def _read_direction(reader: UtilityReader) -> tuple[bool, bool]:
     """Whether DESC is said, and whether NULLs are to sort at the opposite end from the default brings."""
     direction = reader.accept_one_of("asc", "desc")
-    descending = direction is not None and direction.value == "desc"
+    descending = direction == "desc"
     if reader.accept("nulls"):
         end = reader.accept_one_of("first", "last")
         if end is None:
-            raise reader.syntax_error(expected="FIRST or LAST")
-        return descending, (end.value == "first") is not descending
+            raise reader.error(expected="FIRST or LAST")
+        return descending, (end == "first") is not descending
     return descending, False
 
 
-def read_index_method(reader: TokenReader, *, unique: bool) -> str:
+def read_index_method(reader: UtilityReader, *, unique: bool) -> str:
     """What follows USING. A unique index is always a btree index."""
-    token = reader.peek()
+    token = reader.token()
     method = reader.name("an index method")
     if unique and method not in ("btree", "hash"):
-        raise reader.not_supported(f'a unique index with index method "{method}"', at=token)
+        raise reader.unsupported(f'a unique index with index method "{method}"', at=token)
     return "btree" if unique else method
 
 
-def _read_operator_class(reader: TokenReader) -> tuple[str | None, str]:
+def _read_operator_class(reader: UtilityReader) -> tuple[str | None, str]:
     """The name of the class, and its DDL with the parameters."""
-    token = reader.peek()
+    token = reader.token()
     if token is None or token.is_symbol(",", ")") or token.is_word("asc", "desc", "nulls", "with"):
         return None, ""
     name = read_qualified_name(reader, "an operator class")
     if not name.endswith("_ops"):
-        raise reader.not_supported(f'operator class "{name}"', at=token)
-    if not reader.next_is_symbol("("):
+        raise reader.unsupported(f'operator class "{name}"', at=token)
+    if not reader.next_is("("):
         return name, quote_name(name)
     return name, f"{quote_name(name)} {options_sql(read_parameters(reader, any_name=True).items())}"
 
 
-def _read_condition(reader: TokenReader, table: str) -> str | None:
+def _read_condition(reader: UtilityReader, table: str) -> str | None:
     if not reader.next_is("where"):
         return None
     reader.take()
-    start = reader.offset
-    while reader.peek() is not None:
+    start = reader.start
+    while reader.key != END:
         reader.take()
     with within(reader, start):
-        return check_expression(reader.slice(start, reader.previous_end()), table, None, "index predicates")
+        return check_expression(reader.slice(start, reader.end), table, None, "index predicates")

@@ -15,24 +15,23 @@ from exdbsql.schema.model.ddl_actions import StorageSetting
 from exdbsql.schema.model.queries import canonical_query
 from exdbsql.schema.model.table import Column, Table, TableKind
 from exdbsql.schema.model.table_rules import require_new_column
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.type_names import read_type
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
-def read_materialized_view_statement(reader: TokenReader) -> ddl.DdlStatement | None:
+def read_materialized_view_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
     """Consume CREATE, ALTER or DROP MATERIALIZED VIEW, if it comes next."""
     if reader.accept("create", "materialized", "view"):
         return _read_create(reader)
     if reader.accept("drop", "materialized", "view"):
-        if_exists, names = read_if_exists(reader), [read_relation_name(reader)]
-        while reader.accept_symbol(","):
-            names.append(read_relation_name(reader))
+        if_exists, names = read_if_exists(reader), reader.list_of(read_relation_name)
         return ddl.DropMaterializedView(
             tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade")
         )
     if not reader.accept("alter", "materialized", "view"):
         return None
-    if (token := reader.peek(1)) is not None and token.is_word("with"):
+    if reader.peek() == "with":
         return ddl.AlterMaterializedView(
             read_relation_name(reader), (StorageSetting(),), is_populated=read_with_data(reader)
         )
@@ -40,33 +39,33 @@ def read_materialized_view_statement(reader: TokenReader) -> ddl.DdlStatement | 
     return ddl.AlterMaterializedView(altered.name, altered.actions, altered.if_exists)
 
 
-def read_with_data(reader: TokenReader) -> bool:
+def read_with_data(reader: UtilityReader) -> bool:
     """Consume an optional WITH [NO] DATA."""
     return reader.accept("with", "data") or not reader.accept("with", "no", "data")
 
 
-def read_query(reader: TokenReader) -> str:
+def read_query(reader: UtilityReader) -> str:
     """Consume AS and a query, up to a final WITH [NO] DATA. Return the canonical text."""
     reader.expect("as")
-    start = reader.offset
-    while reader.peek() is not None:
-        if reader.peek(3) is None and (reader.next_is("with", "data") or reader.next_is("with", "no", "data")):
+    start = reader.start
+    while reader.key != END:
+        if reader.token(3) is None and (reader.next_is("with", "data") or reader.next_is("with", "no", "data")):
             break
         reader.take()
     with within(reader, start):
-        return canonical_query(reader.slice(start, reader.previous_end()))
+        return canonical_query(reader.slice(start, reader.end))
 
 
-def _read_create(reader: TokenReader) -> ddl.CreateMaterializedView:
+def _read_create(reader: UtilityReader) -> ddl.CreateMaterializedView:
     name = read_relation_name(reader)
-    if not reader.accept_symbol("("):
-        raise reader.not_supported("CREATE MATERIALIZED VIEW in a list of definitions", hint="Execute it separately.")
+    if not reader.accept("("):
+        raise reader.unsupported("CREATE MATERIALIZED VIEW in a list of definitions", hint="Execute it separately.")
     columns: dict[str, Column] = {}
-    while not columns or reader.accept_symbol(","):
+    while not columns or reader.accept(","):
         column = reader.name("a column")
         require_new_column(column, list(columns))
         columns[column] = Column(column, read_type(reader), collation=read_collation(reader))
-    reader.expect_symbol(")")
+    reader.expect(")")
     storage = accept_view_parameters(reader)
     table = Table(0, name, TableKind.REPLICATED, tuple(columns.values()), query=read_query(reader), is_populated=False)
     return ddl.CreateMaterializedView(replace(table, storage=storage))

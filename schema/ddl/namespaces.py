@@ -6,7 +6,8 @@ from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import sibling_name
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_table_name
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _TEXT_OPTIONS: Final = ("encoding", "locale", "lc_collate", "lc_ctype", "icu_locale", "builtin_locale")
 _OWN_TEXT_RULES: Final = ("default", "utf8", "unicode", "6", "c", "posix", "c.utf8")
@@ -14,22 +15,20 @@ _IGNORED_OPTIONS: Final = (*_TEXT_OPTIONS, "locale_provider", "strategy", "colla
 _MOVABLE: Final = ("table", "view", "sequence", "type", "domain")
 
 
-def read_namespace_statement(reader: TokenReader) -> ddl.DdlStatement | None:
+def read_namespace_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
     if reader.accept("create", "schema"):
         if_not_exists, name = read_if_not_exists(reader), reader.schema_name()
         owner = reader.name("a role name") if reader.accept("authorization") else None
-        if reader.next_is("create") or reader.next_is("grant"):
-            raise reader.not_supported("a statement inside CREATE SCHEMA", hint="Execute each statement separately.")
+        if reader.key in ("create", "grant"):
+            raise reader.unsupported("a statement inside CREATE SCHEMA", hint="Execute each statement separately.")
         return ddl.CreateSchema(name, owner, if_not_exists)
     if reader.accept("alter", "schema"):
         name = reader.schema_name()
         reader.expect("rename", "to")
         return ddl.AlterSchema(name, sibling_name(name, reader.name("a schema name")))
     if reader.accept("drop", "schema"):
-        if_exists, names = read_if_exists(reader), [reader.schema_name()]
-        while reader.accept_symbol(","):
-            names.append(reader.schema_name())
+        if_exists, names = read_if_exists(reader), reader.list_of(lambda _: reader.schema_name())
         return ddl.DropSchema(tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade"))
     if reader.accept("create", "database"):
         return _read_create_database(reader)
@@ -37,69 +36,69 @@ def read_namespace_statement(reader: TokenReader) -> ddl.DdlStatement | None:
         return _read_alter_database(reader)
     if reader.accept("drop", "database"):
         if_exists, name = read_if_exists(reader), reader.database_name()
-        if force := reader.accept("with") or reader.next_is_symbol("("):
-            reader.expect_symbol("(")
+        if force := reader.accept("with") or reader.next_is("("):
+            reader.expect("(")
             reader.expect("force")
-            reader.expect_symbol(")")
+            reader.expect(")")
         return ddl.DropDatabase(name, if_exists, force)
     return _read_set_schema(reader)
 
 
-def _read_create_database(reader: TokenReader) -> ddl.CreateDatabase:
+def _read_create_database(reader: UtilityReader) -> ddl.CreateDatabase:
     name, owner = reader.database_name(new=True), None
     ignored: list[str] = []
     reader.accept("with")
-    while reader.peek() is not None:
+    while reader.key != END:
         if reader.accept("connection", "limit"):
-            reader.accept_symbol("=")
+            reader.accept("=")
             if reader.integer("a number") != -1:
-                raise reader.not_supported("a connection limit for a database")
+                raise reader.unsupported("a connection limit for a database")
             continue
         option = reader.accept_one_of("owner", "template", "is_template", *_IGNORED_OPTIONS)
         if option is None:
-            raise reader.syntax_error(expected="a database option")
-        reader.accept_symbol("=")
+            raise reader.error(expected="a database option")
+        reader.accept("=")
         value = reader.take()
-        if option.value == "owner" and not value.is_word("default"):
+        if option == "owner" and not value.is_word("default"):
             owner = value.value
-        elif option.value == "template" and value.value not in ("template0", "template1", "default"):
-            raise reader.not_supported("a template other than template0 or template1", at=value)
-        elif option.value in _TEXT_OPTIONS and value.value.lower().replace("-", "") not in _OWN_TEXT_RULES:
-            ignored.append(f'{option.value.upper()} "{value.value}"')
+        elif option == "template" and value.value not in ("template0", "template1", "default"):
+            raise reader.unsupported("a template other than template0 or template1", at=value)
+        elif option in _TEXT_OPTIONS and value.value.lower().replace("-", "") not in _OWN_TEXT_RULES:
+            ignored.append(f'{option.upper()} "{value.value}"')
     return ddl.CreateDatabase(name, owner, tuple(ignored))
 
 
-def _read_alter_database(reader: TokenReader) -> ddl.AlterDatabase:
+def _read_alter_database(reader: UtilityReader) -> ddl.AlterDatabase:
     name = reader.database_name()
     if reader.accept("rename", "to"):
         return ddl.AlterDatabase(name, new_name=reader.database_name(new=True))
     if reader.accept("reset"):
         return ddl.AlterDatabase(name, None if reader.accept("all") else ".".join(reader.dotted_name()).lower())
     if not reader.accept("set"):
-        raise reader.syntax_error(expected="RENAME TO, OWNER TO, SET or RESET")
+        raise reader.error(expected="RENAME TO, OWNER TO, SET or RESET")
     setting = "timezone"
     if not reader.accept("time", "zone"):
         setting = ".".join(reader.dotted_name()).lower()
-        if not reader.accept_symbol("="):
+        if not reader.accept("="):
             reader.expect("to")
     return ddl.AlterDatabase(name, setting, read_setting_value(reader, setting))
 
 
-def read_setting_value(reader: TokenReader, setting: str) -> str | None:
+def read_setting_value(reader: UtilityReader, setting: str) -> str | None:
     """The value of a role's or database's setting, or None for DEFAULT."""
     if reader.accept("default"):
         return None
     values: list[str] = []
-    while not values or reader.accept_symbol(","):
-        values.append(("-" if reader.accept_symbol("-") else "") + reader.take().value)
+    while not values or reader.accept(","):
+        values.append(("-" if reader.accept("-") else "") + reader.take().value)
     return ", ".join(map(quote_name, values) if setting == "search_path" else values)
 
 
-def _read_set_schema(reader: TokenReader) -> ddl.SetSchema | None:
+def _read_set_schema(reader: UtilityReader) -> ddl.SetSchema | None:
     kind = next((kind for kind in _MOVABLE if reader.next_is("alter", kind)), None)
     is_materialized = reader.next_is("alter", "materialized", "view")
     kind = "table" if is_materialized else kind
-    last = [token for at in range(14) if (token := reader.peek(at)) is not None][-3:-1]
+    last = [token for at in range(14) if (token := reader.token(at)) is not None][-3:-1]
     if kind is None or [token.value for token in last] != ["set", "schema"]:
         return None
     reader.expect("alter", *(("materialized", "view") if is_materialized else (kind,)))

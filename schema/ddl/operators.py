@@ -18,7 +18,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterRoutine
 from exdbsql.schema.model.routines import ESTIMATORS, INVALID_DEFINITION, Argument, Operation, Routine, RoutineName
 from exdbsql.schema.types.sql_types import BOOLEAN
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _SYNONYMS: Final = {"procedure": "function", **dict.fromkeys(("sort1", "sort2", "ltcmp", "gtcmp"), "merges")}
 _WITH_QUESTION_MARK: Final = ("?", "?|", "?&", "@?")
@@ -26,27 +26,25 @@ _RESERVED: Final = ("==", "<=>")
 """The parser of queries gives these symbols a meaning of their own."""
 
 
-def read_create_operator(reader: TokenReader) -> Routine:
+def read_create_operator(reader: UtilityReader) -> Routine:
     """What follows CREATE OPERATOR."""
-    token, (parts, start, end) = reader.peek(), read_operator_parts(reader)
+    token, (parts, start, end) = reader.token(), read_operator_parts(reader)
     name, symbol = stored_routine(reader, (parts, start, end)), parts[-1]
     if isinstance(reader, ResolvingReader):
         if symbol in _RESERVED or (len(tokenize(symbol)) > 1 and symbol not in _WITH_QUESTION_MARK):
-            raise reader.not_supported(f"an operator named {symbol}", at=token)
+            raise reader.unsupported(f"an operator named {symbol}", at=token)
         reader.replacements[start, end] = f" {quote_name(name)} "
     elif token is None or token.kind is not TokenKind.QUOTED_NAME:  # Only a session resolves the uses of an operator.
-        raise reader.not_supported(
-            "CREATE OPERATOR in a list of definitions", hint="Execute each statement separately."
-        )
+        raise reader.unsupported("CREATE OPERATOR in a list of definitions", hint="Execute each statement separately.")
     if is_temporary_name(name):
-        raise reader.not_supported("a temporary operator", at=token)
+        raise reader.unsupported("a temporary operator", at=token)
     options = _read_options(reader)
     for required, what in (("function", "function"), ("rightarg", "right argument type")):
         if required not in options:
             raise ProgrammingError(f"operator {what} must be specified", sqlstate=INVALID_DEFINITION)
     arguments = tuple(Argument("", options.pop(side)) for side in ("leftarg", "rightarg") if side in options)
     if len(arguments) == 1 and symbol in ("!", "?", "?|", "?&", "@?"):
-        raise reader.not_supported(f"a prefix operator named {symbol}", at=token)
+        raise reader.unsupported(f"a prefix operator named {symbol}", at=token)
     written = options.pop("function")
     is_built_in = written[0][:-1] == ("pg_catalog",)
     function = written[0][-1] if is_built_in else stored_routine(reader, written, RoutineName("support", "", arguments))
@@ -54,7 +52,7 @@ def read_create_operator(reader: TokenReader) -> Routine:
     return Routine(name, "operator", arguments, language="internal", volatility="immutable", operation=operation)
 
 
-def read_alter_operator(reader: TokenReader) -> AlterRoutine:
+def read_alter_operator(reader: UtilityReader) -> AlterRoutine:
     """What follows ALTER OPERATOR. The options of the result are fields of `Operation`."""
     target = read_routine_name(reader, "operator")
     reader.expect("set")
@@ -66,22 +64,22 @@ def read_alter_operator(reader: TokenReader) -> AlterRoutine:
     return AlterRoutine(target, options)
 
 
-def _read_options(reader: TokenReader) -> dict[str, Any]:
-    reader.expect_symbol("(")
+def _read_options(reader: UtilityReader) -> dict[str, Any]:
+    reader.expect("(")
     options: dict[str, Any] = {}
-    while not options or reader.accept_symbol(","):
+    while not options or reader.accept(","):
         name = "join" if reader.accept("join") else reader.name("an attribute")
         if name in ("hashes", "merges"):
-            options[name] = not reader.accept_symbol("=") or BOOLEAN.parse(reader.take().value)
+            options[name] = not reader.accept("=") or BOOLEAN.parse(reader.take().value)
             continue
-        reader.expect_symbol("=")
+        reader.expect("=")
         name = _SYNONYMS.get(name, name)
         options[name] = _read_value(reader, name)
-    reader.expect_symbol(")")
+    reader.expect(")")
     return options
 
 
-def _read_value(reader: TokenReader, name: str) -> Any:
+def _read_value(reader: UtilityReader, name: str) -> Any:
     if name == "function":
         return read_function_parts(reader)
     if name in ("leftarg", "rightarg"):
@@ -92,14 +90,14 @@ def _read_value(reader: TokenReader, name: str) -> Any:
         return None if reader.accept("none") else _read_estimator(reader, name)
     if name not in ("commutator", "negator", "merges"):
         raise ProgrammingError(f'operator attribute "{name}" not recognized', sqlstate=sqlstate.SYNTAX_ERROR)
-    is_enclosed = reader.accept("operator") and reader.accept_symbol("(")
+    is_enclosed = reader.accept("operator") and reader.accept("(")
     symbol = read_operator_parts(reader)[0][-1]
     if is_enclosed:
-        reader.expect_symbol(")")
+        reader.expect(")")
     return name == "merges" or symbol
 
 
-def _read_estimator(reader: TokenReader, attribute: str) -> str:
+def _read_estimator(reader: UtilityReader, attribute: str) -> str:
     name = reader.dotted_name("a function name")[-1]
     if name not in ESTIMATORS[attribute]:
         raise ProgrammingError(f"estimator function {name} does not exist", sqlstate=sqlstate.UNDEFINED_FUNCTION)

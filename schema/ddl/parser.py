@@ -59,7 +59,7 @@ from exdbsql.schema.model.ddl_statements import (
 )
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _NO_TYPES: Final[Mapping[str, SqlType]] = MappingProxyType({})
 _DDL_WORDS = frozenset({"CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT", "RENAME"})
@@ -84,7 +84,7 @@ def located_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[tup
     located: list[tuple[DdlStatement, int]] = []
     known = ScriptTypes(types)
     for tokens in split_tokens(tokenize(text)):
-        reader = TokenReader(text, tokens, end=tokens[-1].end, types=known)
+        reader = UtilityReader(text, tokens, end=tokens[-1].end, types=known)
         stmt = read_ddl(reader)
         reader.expect_end()
         located.append((stmt, tokens[0].start))
@@ -98,7 +98,7 @@ def is_ddl(keywords: tuple[str, ...]) -> bool:
 
 
 @overridable
-def read_ddl(reader: TokenReader) -> DdlStatement:
+def read_ddl(reader: UtilityReader) -> DdlStatement:
     """One statement, consumed up to its end or to the first token that it cannot have."""
     if reader.accept("as", "role"):
         role = reader.name()
@@ -107,10 +107,10 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
             return AccessParser(reader, role, role, database).statement()
         return replace(read_ddl(reader), role=role)
     if is_access_statement(reader) and not reader.next_is("alter", "table"):
-        raise reader.not_supported(
+        raise reader.unsupported(
             "a statement on roles or privileges in a list of definitions", hint="Execute each statement separately."
         )
-    start = reader.peek()
+    start = reader.token()
     if start is None or not start.is_word(*(word.lower() for word in _DDL_WORDS)):
         raise _not_ddl(reader)
     if found := read_routine_statement(reader) or read_trigger_statement(reader) or read_namespace_statement(reader):
@@ -127,11 +127,11 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
     raise unsupported_object(reader, start.value, start)
 
 
-def _not_ddl(reader: TokenReader) -> ProgrammingError:
-    return reader.syntax_error(hint="Only CREATE TABLE, DROP TABLE and other DDL statements are allowed here.")
+def _not_ddl(reader: UtilityReader) -> ProgrammingError:
+    return reader.error(hint="Only CREATE TABLE, DROP TABLE and other DDL statements are allowed here.")
 
 
-def _read_create(reader: TokenReader, start: Token) -> DdlStatement | None:
+def _read_create(reader: UtilityReader, start: Token) -> DdlStatement | None:
     if reader.next_is("index") or reader.next_is("unique", "index"):
         return read_create_index(reader)
     if reader.accept("type"):
@@ -152,7 +152,7 @@ def _read_create(reader: TokenReader, start: Token) -> DdlStatement | None:
     return read_create_table(reader, start)
 
 
-def _read_alter(reader: TokenReader, start: Token) -> DdlStatement | None:
+def _read_alter(reader: UtilityReader, start: Token) -> DdlStatement | None:
     if reader.next_is("table"):
         reader.take()
         return read_alter_table(reader)
@@ -164,7 +164,7 @@ def _read_alter(reader: TokenReader, start: Token) -> DdlStatement | None:
         if reader.accept("set", "logged") or reader.accept("set", "unlogged"):
             return AlterSequence(name, SequenceOptions(), if_exists)
         return AlterSequence(name, read_sequence_options(reader, altering=True), if_exists)
-    if reader.next_is("index") or reader.next_is("view"):
+    if reader.key in ("index", "view"):
         return _read_rename(reader)
     if reader.accept("type"):
         return read_alter_type(reader)
@@ -173,7 +173,7 @@ def _read_alter(reader: TokenReader, start: Token) -> DdlStatement | None:
     return None
 
 
-def _read_rename(reader: TokenReader) -> DdlStatement:
+def _read_rename(reader: UtilityReader) -> DdlStatement:
     """INDEX or VIEW, a name, and RENAME TO or a storage setting."""
     kind = reader.take()
     if_exists = read_if_exists(reader)
@@ -181,13 +181,13 @@ def _read_rename(reader: TokenReader) -> DdlStatement:
     what = f"ALTER {kind.value.upper()}"
     if kind.is_word("index") and reader.accept("attach", "partition"):
         return AttachIndex(name, read_relation_name(reader))
-    has_list = (second := reader.peek(1)) is not None and second.is_symbol("(")
+    has_list = reader.peek() == "("
     if kind.is_word("view") and has_list and (verb := reader.accept_one_of("set", "reset")):
-        return read_option_change(reader, name, if_exists, resets=verb.is_word("reset"))
+        return read_option_change(reader, name, if_exists, resets=verb == "reset")
     if kind.is_word("view") and reader.next_is("alter"):
         return read_default_changes(reader, name, if_exists)
     if kind.is_word("index") and has_list and (verb := reader.accept_one_of("set", "reset")):
-        given = tuple((key, value if verb.is_word("set") else None) for key, value in read_parameters(reader).items())
+        given = tuple((key, value if verb == "set" else None) for key, value in read_parameters(reader).items())
         return AlterIndex(name, bare_name(name), if_exists, given)
     if accept_parameter_change(reader) or (kind.is_word("index") and _accept_index_setting(reader)):
         return NoEffect(what, None if if_exists else name)
@@ -197,29 +197,29 @@ def _read_rename(reader: TokenReader) -> DdlStatement:
         reader.expect("to")
         return AlterView(name, name, if_exists, (column, reader.name("a new name")))
     if not reader.accept("rename", "to"):
-        following = reader.peek()
-        raise reader.not_supported(what if following is None else f"{what} ... {following.value.upper()}")
+        following = reader.token()
+        raise reader.unsupported(what if following is None else f"{what} ... {following.value.upper()}")
     new_name = reader.name("a name")
     if kind.is_word("index"):
         return AlterIndex(name, new_name, if_exists)
     return AlterView(name, new_name, if_exists)
 
 
-def _accept_index_setting(reader: TokenReader) -> bool:
+def _accept_index_setting(reader: UtilityReader) -> bool:
     if not reader.accept("alter"):
         return accept_tablespace(reader, "set")
     reader.accept("column")
     reader.integer("a column number")
     if not accept_column_setting(reader):
-        raise reader.syntax_error(expected="SET STATISTICS")
+        raise reader.error(expected="SET STATISTICS")
     return True
 
 
-def _read_comment(reader: TokenReader, start: Token) -> DdlStatement:
+def _read_comment(reader: UtilityReader, start: Token) -> DdlStatement:
     return read_comment(reader)
 
 
-def _read_drop(reader: TokenReader, start: Token) -> DdlStatement | None:
+def _read_drop(reader: UtilityReader, start: Token) -> DdlStatement | None:
     if reader.accept("table"):
         names, if_exists, cascade = _read_dropped(reader)
         return DropTable(names, if_exists, cascade)
@@ -239,11 +239,9 @@ def _read_drop(reader: TokenReader, start: Token) -> DdlStatement | None:
     return None
 
 
-def _read_dropped(reader: TokenReader) -> tuple[tuple[str, ...], bool, bool]:
+def _read_dropped(reader: UtilityReader) -> tuple[tuple[str, ...], bool, bool]:
     """The names, whether IF EXISTS stands before them, and whether CASCADE stands behind."""
     if_exists = read_if_exists(reader)
-    names = [read_relation_name(reader)]
-    while reader.accept_symbol(","):
-        names.append(read_relation_name(reader))
+    names = reader.list_of(read_relation_name)
     behaviour = reader.accept_one_of("cascade", "restrict")
-    return tuple(names), if_exists, behaviour is not None and behaviour.value == "cascade"
+    return tuple(names), if_exists, behaviour == "cascade"

@@ -16,13 +16,13 @@ from exdbsql.schema.model.table import PATTERN_CLASSES
 from exdbsql.schema.model.table_rules import MAX_KEY_COLUMNS
 from exdbsql.schema.syntax.nodes import ColumnRef
 from exdbsql.schema.syntax.parse import parse_expression
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _STRATEGIES: Final[dict[str, Strategy]] = {"range": "range", "list": "list", "hash": "hash"}
 _MAX_MODULUS: Final = 2**31 - 1
 
 
-def read_partition_key(reader: TokenReader, table: str) -> PartitionKey | None:
+def read_partition_key(reader: UtilityReader, table: str) -> PartitionKey | None:
     """Consume PARTITION BY, if it comes next."""
     if not reader.accept("partition", "by"):
         return None
@@ -30,11 +30,7 @@ def read_partition_key(reader: TokenReader, table: str) -> PartitionKey | None:
     if word not in _STRATEGIES:
         message = f'unrecognized partitioning strategy "{word}"'
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
-    reader.expect_symbol("(")
-    parts = [_read_key_part(reader, table)]
-    while reader.accept_symbol(","):
-        parts.append(_read_key_part(reader, table))
-    reader.expect_symbol(")")
+    parts = reader.in_parentheses(lambda _: _read_key_part(reader, table))
     if len(parts) > MAX_KEY_COLUMNS:
         message = f"cannot partition using more than {MAX_KEY_COLUMNS} columns"
         raise ProgrammingError(message, sqlstate=sqlstate.TOO_MANY_COLUMNS)
@@ -44,21 +40,21 @@ def read_partition_key(reader: TokenReader, table: str) -> PartitionKey | None:
     return PartitionKey(_STRATEGIES[word], tuple(parts))
 
 
-def _read_key_part(reader: TokenReader, table: str) -> KeyPart:
+def _read_key_part(reader: UtilityReader, table: str) -> KeyPart:
     expression = read_key_expression(reader, table, "partition key expressions")
     name = "" if expression else reader.name("a column")
     if expression and isinstance(node := parse_expression(expression), ColumnRef):
         name, expression = node.parts[-1], None
-    collation, token = read_collation(reader), reader.peek()
+    collation, token = read_collation(reader), reader.token()
     if token is None or token.is_symbol(",", ")"):
         return KeyPart(name, expression, collation)
     operator_class = read_qualified_name(reader, "an operator class")
     if operator_class not in ("text_ops", "varchar_ops", *PATTERN_CLASSES):
-        raise reader.not_supported(f'operator class "{operator_class}" in a partition key', at=token)
+        raise reader.unsupported(f'operator class "{operator_class}" in a partition key', at=token)
     return KeyPart(name, expression, collation, operator_class)
 
 
-def read_bound(reader: TokenReader) -> Bound:
+def read_bound(reader: UtilityReader) -> Bound:
     """Consume ``FOR VALUES ...`` or ``DEFAULT``. The values are canonical expressions."""
     if reader.accept("default"):
         return Bound("default")
@@ -73,45 +69,45 @@ def read_bound(reader: TokenReader) -> Bound:
     return Bound("range", lower=lower, upper=_read_values(reader, "minvalue", "maxvalue"))
 
 
-def _read_values(reader: TokenReader, *open_ends: str) -> tuple[str | Unbounded, ...]:
-    reader.expect_symbol("(")
+def _read_values(reader: UtilityReader, *open_ends: str) -> tuple[str | Unbounded, ...]:
+    reader.expect("(")
     values: list[str | Unbounded] = []
-    while not values or reader.accept_symbol(","):
-        word = reader.accept_one_of(*open_ends) if open_ends else None
+    while not values or reader.accept(","):
+        word = reader.accept_token(*open_ends) if open_ends else None
         values.append(Unbounded[word.value.upper()] if word else _read_value(reader))
-    reader.expect_symbol(")")
+    reader.expect(")")
     return tuple(values)
 
 
-def _read_value(reader: TokenReader) -> str:
-    token = reader.peek()
+def _read_value(reader: UtilityReader) -> str:
+    token = reader.token()
     start, end = skip_expression(reader)
     while reader.next_is("collate"):
         _, end = skip_expression(reader)
     with within(reader, start):
         text = check_expression(reader.slice(start, end), "", None, "partition bound")
     if referenced_columns(text):
-        raise reader.not_supported("a column reference in a partition bound expression", at=token)
+        raise reader.unsupported("a column reference in a partition bound expression", at=token)
     return text
 
 
-def _read_hash_bound(reader: TokenReader) -> Bound:
-    reader.expect_symbol("(")
+def _read_hash_bound(reader: UtilityReader) -> Bound:
+    reader.expect("(")
     numbers: dict[str, int] = {}
-    while not numbers or reader.accept_symbol(","):
+    while not numbers or reader.accept(","):
         if (word := reader.accept_one_of("modulus", "remainder")) is None:
-            raise reader.syntax_error(expected="MODULUS or REMAINDER")
-        if word.value in numbers:
-            message = f"{word.value} for hash partition provided more than once"
+            raise reader.error(expected="MODULUS or REMAINDER")
+        if word in numbers:
+            message = f"{word} for hash partition provided more than once"
             raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
-        numbers[word.value] = reader.integer("an integer")
+        numbers[word] = reader.integer("an integer")
     if len(numbers) < 2 or not all(0 <= one <= _MAX_MODULUS for one in numbers.values()):
-        raise reader.syntax_error(hint=f"A hash partition needs a MODULUS and a REMAINDER of at most {_MAX_MODULUS}.")
-    reader.expect_symbol(")")
+        raise reader.error(hint=f"A hash partition needs a MODULUS and a REMAINDER of at most {_MAX_MODULUS}.")
+    reader.expect(")")
     return Bound("hash", modulus=numbers["modulus"], remainder=numbers["remainder"])
 
 
-def read_partition_action(reader: TokenReader, parent: str) -> AttachPartition | DetachPartition | None:
+def read_partition_action(reader: UtilityReader, parent: str) -> AttachPartition | DetachPartition | None:
     """Consume ATTACH PARTITION or DETACH PARTITION, if it comes next."""
     if reader.accept("attach", "partition"):
         name = read_relation_name(reader)
@@ -121,7 +117,7 @@ def read_partition_action(reader: TokenReader, parent: str) -> AttachPartition |
         return None
     name = read_relation_name(reader)
     mode = reader.accept_one_of("concurrently", "finalize")
-    return DetachPartition(name, mode.value if mode else "")
+    return DetachPartition(name, mode if mode else "")
 
 
 def require_same_persistence(parent: str, partition: str, verb: str) -> None:

@@ -11,7 +11,7 @@ from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.ddl_actions import SetRowSecurity
 from exdbsql.schema.model.expressions import policy_expression
 from exdbsql.schema.model.policies import Command, PolicyClauses, RoleKeyword
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _SWITCHES: Final = {
     ("enable",): SetRowSecurity(is_enabled=True),
@@ -21,7 +21,7 @@ _SWITCHES: Final = {
 }
 
 
-def read_policy_statement(reader: TokenReader) -> ddl.PolicyStatement | None:
+def read_policy_statement(reader: UtilityReader) -> ddl.PolicyStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
     if reader.accept("create", "policy"):
         return ddl.CreatePolicy(
@@ -41,18 +41,18 @@ def read_policy_statement(reader: TokenReader) -> ddl.PolicyStatement | None:
     return None
 
 
-def read_row_security(reader: TokenReader) -> SetRowSecurity | None:
+def read_row_security(reader: UtilityReader) -> SetRowSecurity | None:
     """Consume an action of ALTER TABLE that ends with ROW LEVEL SECURITY, if it comes next."""
     return next((one for words, one in _SWITCHES.items() if reader.accept(*words, "row", "level", "security")), None)
 
 
-def _read_name(reader: TokenReader) -> tuple[str, str]:
+def _read_name(reader: UtilityReader) -> tuple[str, str]:
     name = reader.name("a policy name")
     reader.expect("on")
     return name, read_relation_name(reader)
 
 
-def _read_is_permissive(reader: TokenReader) -> bool:
+def _read_is_permissive(reader: UtilityReader) -> bool:
     option = reader.name("PERMISSIVE or RESTRICTIVE") if reader.accept("as") else "permissive"
     if option not in ("permissive", "restrictive"):
         message, hint = f'unrecognized row security option "{option}"', "Specify PERMISSIVE or RESTRICTIVE."
@@ -60,23 +60,23 @@ def _read_is_permissive(reader: TokenReader) -> bool:
     return option == "permissive"
 
 
-def _read_command(reader: TokenReader) -> Command:
+def _read_command(reader: UtilityReader) -> Command:
     if not reader.accept("for"):
         return "ALL"
     if (command := reader.accept_one_of("all", "select", "insert", "update", "delete")) is None:
-        raise reader.syntax_error(expected="ALL, SELECT, INSERT, UPDATE or DELETE")
-    return cast(Command, command.value.upper())
+        raise reader.error(expected="ALL, SELECT, INSERT, UPDATE or DELETE")
+    return cast(Command, command.upper())
 
 
-def _read_clauses(reader: TokenReader) -> PolicyClauses:
+def _read_clauses(reader: UtilityReader) -> PolicyClauses:
     roles: list[str | RoleKeyword] = []
-    while reader.accept_symbol(",") if roles else reader.accept("to"):
+    while reader.accept(",") if roles else reader.accept("to"):
         keyword = reader.accept_one_of("current_user", "current_role", "session_user")
-        roles.append(reader.name("a role name") if keyword is None else RoleKeyword[keyword.value.upper()])
+        roles.append(reader.name("a role name") if keyword is None else RoleKeyword[keyword.upper()])
     return PolicyClauses(tuple(roles), _read_expression(reader, "using"), _read_expression(reader, "with", "check"))
 
 
-def _read_expression(reader: TokenReader, *words: str) -> str | None:
+def _read_expression(reader: UtilityReader, *words: str) -> str | None:
     if not reader.accept(*words):
         return None
     start, end = reader.inside_parentheses()

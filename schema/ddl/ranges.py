@@ -11,32 +11,32 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS
 from exdbsql.schema.types.range_types import SUBTYPES, RangeType
-from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import read_declared_type
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
-def read_range(reader: TokenReader, name: str) -> RangeType:
+def read_range(reader: UtilityReader, name: str) -> RangeType:
     """What follows AS RANGE."""
-    reader.expect_symbol("(")
+    reader.expect("(")
     options: dict[str, Any] = {}
-    while not options or reader.accept_symbol(","):
+    while not options or reader.accept(","):
         option = "collation" if reader.accept("collation") else reader.name("an attribute")
         if option in options:
             raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
-        reader.expect_symbol("=")
+        reader.expect("=")
         options[option] = _read_value(reader, option)
-    reader.expect_symbol(")")
+    reader.expect(")")
     if "subtype" not in options:
         raise ProgrammingError('type attribute "subtype" is required', sqlstate=sqlstate.SYNTAX_ERROR)
     bound, collation = options["subtype"], options.get("collation")
     default_class = {"varchar": "text", "cidr": "inet"}.get(bound, bound) + "_ops"
     if options.get("subtype_opclass", default_class) != default_class:
-        raise reader.not_supported(f'operator class "{options["subtype_opclass"]}" in a range type')
+        raise reader.unsupported(f'operator class "{options["subtype_opclass"]}" in a range type')
     if collation and bound not in ("text", "varchar"):
         message = "range collation specified but subtype does not support collation"
         raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     if collation not in (None, *CODE_POINT_COLLATIONS):
-        raise reader.not_supported(f'collation "{collation}" in a range type')
+        raise reader.unsupported(f'collation "{collation}" in a range type')
     partner = options.get("multirange_type_name") or sibling_name(name, _multirange_name(bare_name(name)))
     return RangeType(
         name, bound=bound, partner_name=partner, difference=options.get("subtype_diff"), collation=collation
@@ -47,13 +47,13 @@ def _multirange_name(name: str) -> str:
     return truncate_name(name.replace("range", "multirange", 1) if "range" in name else f"{name[:52]}_multirange")
 
 
-def _read_value(reader: TokenReader, option: str) -> str:
-    token = reader.peek()
+def _read_value(reader: UtilityReader, option: str) -> str:
+    token = reader.token()
     match option:
         case "subtype":
             subtype = read_declared_type(reader)
             if subtype.definition is None or subtype.definition.short_name not in SUBTYPES:
-                raise reader.not_supported(f"a range over the type {subtype}", at=token)
+                raise reader.unsupported(f"a range over the type {subtype}", at=token)
             return subtype.definition.short_name
         case "subtype_diff":
             written = read_function_parts(reader)
@@ -66,5 +66,5 @@ def _read_value(reader: TokenReader, option: str) -> str:
         case "multirange_type_name":
             return reader.entry_name("types", new=True)
         case "canonical":
-            raise reader.not_supported("the canonical function of a range type", at=token)
+            raise reader.unsupported("the canonical function of a range type", at=token)
     raise ProgrammingError(f'type attribute "{option}" not recognized', sqlstate=sqlstate.SYNTAX_ERROR)

@@ -34,8 +34,8 @@ from exdbsql.schema.sqlstate import (
     UNDEFINED_OBJECT,
     UNDEFINED_TABLE,
 )
-from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import invisible_type, names_folder_type, unreserved_folder
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _CODE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator", "trigger", "policy")
 _KINDS: Final = (
@@ -45,7 +45,7 @@ _KINDS: Final = (
 )
 
 
-class ResolvingReader(TokenReader):
+class ResolvingReader(UtilityReader):
     """A reader that resolves names with a search path."""
 
     def __init__(self, text: str, tokens: Sequence[Token], names: Names) -> None:
@@ -80,7 +80,7 @@ class ResolvingReader(TokenReader):
         if call.is_operator:  # The name is a stored one, but the role must be able to reach it.
             names.candidates((PUBLIC_SCHEMA, *call.parts))
             if not names.in_database(call.parts[0]):
-                raise self.not_supported("an operator of another database")
+                raise self.unsupported("an operator of another database")
             return
         if found := [
             one for one in names.routines(call.parts) if one.takes(call.arguments) and not self._is_hidden(one, call)
@@ -113,12 +113,12 @@ class ResolvingReader(TokenReader):
 
     def object_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
         """The stored name of a relation or type."""
-        with self.at(start):
+        with self.locating(start):
             if self._creates and not self._created:
                 self._created[parts] = self._new(parts)
             self._require_schema(parts)
             resolve = self._names.type if self._names_types else self._names.relation
-            is_source = self._tokens[self._next - 2 * len(parts)].is_word("like")
+            is_source = self.tokens[self.at - 2 * len(parts)].is_word("like")
             stored = resolve(parts) if is_source or parts not in self._created else self._created[parts]
             self._subject = self._subject or stored
             if self._drops and self._names_types and stored not in self._names.dictionary.types:
@@ -128,11 +128,11 @@ class ResolvingReader(TokenReader):
 
     def identity_sequence_name(self) -> str:
         """Consume the name after SEQUENCE NAME. PostgreSQL looks for the table in the schema of that name."""
-        start, parts = self.offset, self.dotted_name()
-        stored = self.object_name(parts, start, self.previous_end())
+        start, parts = self.start, self.dotted_name()
+        stored = self.object_name(parts, start, self.end)
         has_table = self._creates or self._names.is_relation(self._subject)
         if has_table and len(parts) > 1 and parts[-2] != split_name(self._subject)[1] and not in_startup_schema():
-            with self.at(start):
+            with self.locating(start):
                 message = "the sequence of an identity column must be in the schema of its table"
                 raise ProgrammingError(message, sqlstate=UNDEFINED_TABLE)
         return stored
@@ -154,12 +154,12 @@ class ResolvingReader(TokenReader):
             raise missing_schema(parts[0])
 
     def entry_name(self, part: str, *, new: bool = False) -> str:
-        start = self.offset
-        return self.resolve_entry(part, self.dotted_name("a name"), start, self.previous_end(), new=new)
+        start = self.start
+        return self.resolve_entry(part, self.dotted_name("a name"), start, self.end, new=new)
 
     def resolve_entry(self, part: str, parts: tuple[str, ...], start: int, end: int, *, new: bool = False) -> str:
         """Like `entry_name`, for a name between two offsets."""
-        with self.at(start):
+        with self.locating(start):
             self._require_schema(parts)
             stored = self._names.new(parts) if new else self._names.entry(part, parts)
         if (stored,) != parts:
@@ -168,7 +168,7 @@ class ResolvingReader(TokenReader):
 
     def type_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
         """The stored name of a type, or of a relation that stands for its row type."""
-        with self.at(start):
+        with self.locating(start):
             self._require_schema(parts)
             stored = self._names.type_or_relation(parts)
         self.note_name(stored, parts, start, end)
@@ -177,7 +177,7 @@ class ResolvingReader(TokenReader):
     def routine_name(self, parts: tuple[str, ...], start: int, end: int, wanted: RoutineName | None) -> str:
         """The stored name of the first routine in the path that is `wanted`, or else of a new routine."""
         names = self._names
-        with self.at(start):
+        with self.locating(start):
             self._require_schema(parts)
             candidates = [names.new(parts)] if wanted is None else names.candidates(parts)
         stored = candidates[0]
@@ -214,25 +214,25 @@ class ResolvingReader(TokenReader):
 
     def schema_name(self) -> str:
         """Consume the name of a schema of the session's database."""
-        start, name = self.offset, super().schema_name()
+        start, name = self.start, super().schema_name()
         stored = stored_schema(self._names.path.database, bare_name(name))
-        self.note_name(stored, (name,), start, self.previous_end())
+        self.note_name(stored, (name,), start, self.end)
         return stored
 
     def add_schema_clause(self, extension: str) -> None:
         """Name the schema of a new extension at the end of the statement, unless it is public."""
-        names, end = self._names, self.previous_end()
+        names, end = self._names, self.end
         if extension not in names.dictionary.extensions and (schema := schema_of(names.new(("-",)))) != PUBLIC_SCHEMA:
             self.replacements[end, end] = f" SCHEMA {quote_name(schema)}"
 
     def database_name(self, *, new: bool = False) -> str:
         """Consume the name of a database. The logged text calls the default database DEFAULT."""
-        start, name = self.offset, self.name("a database name")
+        start, name = self.start, self.name("a database name")
         if name != self._names.path.default_database:
             return name
         if new:
             raise ProgrammingError(f'database "{name}" already exists', sqlstate=DUPLICATE_DATABASE)
-        self.replacements[start, self.previous_end()] = " DEFAULT "
+        self.replacements[start, self.end] = " DEFAULT "
         return ""
 
     def resolve(self, reference: Reference) -> None:
@@ -243,7 +243,7 @@ class ResolvingReader(TokenReader):
         if reference.kind == "string" and names.is_relation(names.relation((".".join(parts),))):
             parts = (".".join(parts),)  # sequence functions also find a name with dots that lacks its quotes
             reference = reference._replace(parts=parts)
-        with self.at(reference.start):
+        with self.locating(reference.start):
             if reference.kind == "routine":
                 for routine in names.routines(parts)[:1]:
                     self.replacements[reference.start, reference.end] = reference.spelled(

@@ -11,7 +11,6 @@ from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.routine_types import UNRESERVED_TYPES, user_type_text
 from exdbsql.schema.model.routines import Argument, Mode, RoutineName
-from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import (
     is_built_in,
     read_declared_type,
@@ -20,50 +19,51 @@ from exdbsql.schema.types.type_names import (
     read_user_array,
     stored_type_sql,
 )
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 ROUTINE_KINDS: Final = ("function", "procedure", "routine", "aggregate", "operator")
 _SECOND_WORDS: Final = ("precision", "varying", "with", "without", "array", "default", "order")
 """Words after which the preceding word is a type, and not the name of an argument."""
 
 
-def read_function_parts(reader: TokenReader) -> tuple[tuple[str, ...], int, int]:
+def read_function_parts(reader: UtilityReader) -> tuple[tuple[str, ...], int, int]:
     """Consume the possibly qualified name of a routine. Return its parts and its offsets."""
-    start = reader.offset
+    start = reader.start
     word = reader.accept_one_of(*FUNCTION_NAME_WORDS)
-    return (word.value,) if word else reader.dotted_name("a function name"), start, reader.previous_end()
+    return (word,) if word else reader.dotted_name("a function name"), start, reader.end
 
 
-def read_operator_parts(reader: TokenReader) -> tuple[tuple[str, ...], int, int]:
+def read_operator_parts(reader: UtilityReader) -> tuple[tuple[str, ...], int, int]:
     """Like `read_function_parts`, for ``[schema.]symbol`` or the quoted stored name of an operator."""
-    start, schema = reader.offset, []
-    if (dot := reader.peek(1)) is not None and dot.is_symbol("."):
+    start, schema = reader.start, []
+    if reader.peek() == ".":
         schema.append(reader.name("a schema name"))
         reader.take()
-    elif word := reader.accept_one_of("class", "family"):
-        raise reader.not_supported(f"OPERATOR {word.value.upper()}", at=word)
+    elif word := reader.accept_token("class", "family"):
+        raise reader.unsupported(f"OPERATOR {word.value.upper()}", at=word)
     symbol = ""
-    while (token := reader.peek()) and is_operator_symbol(bare_name(token.value)):
-        if symbol and token.start != reader.previous_end():
+    while (token := reader.token()) and is_operator_symbol(bare_name(token.value)):
+        if symbol and token.start != reader.end:
             break
         symbol += reader.take().value
     if symbol in ("", "=>"):
-        raise reader.syntax_error(expected="an operator")
-    return (*schema, "<>" if symbol == "!=" else symbol), start, reader.previous_end()
+        raise reader.error(expected="an operator")
+    return (*schema, "<>" if symbol == "!=" else symbol), start, reader.end
 
 
-def _read_operands(reader: TokenReader) -> tuple[Argument, ...]:
-    reader.expect_symbol("(")
+def _read_operands(reader: UtilityReader) -> tuple[Argument, ...]:
+    reader.expect("(")
     types = [] if reader.accept("none") else [read_type_text(reader)]
-    reader.expect_symbol(",")
+    reader.expect(",")
     if reader.next_is("none"):
-        raise reader.syntax_error(hint="Postfix operators do not exist.")
+        raise reader.error(hint="Postfix operators do not exist.")
     types.append(read_type_text(reader))
-    reader.expect_symbol(")")
+    reader.expect(")")
     return tuple(Argument("", one) for one in types)
 
 
 def stored_routine(
-    reader: TokenReader, written: tuple[tuple[str, ...], int, int], wanted: RoutineName | None = None
+    reader: UtilityReader, written: tuple[tuple[str, ...], int, int], wanted: RoutineName | None = None
 ) -> str:
     """The stored name of the routine that is `wanted`, or else of a new one."""
     if isinstance(reader, ResolvingReader):
@@ -71,27 +71,27 @@ def stored_routine(
     return reader.object_name(*written)
 
 
-def read_routine_name(reader: TokenReader, kind: str) -> RoutineName:
+def read_routine_name(reader: UtilityReader, kind: str) -> RoutineName:
     """Consume the name of an existing routine, with or without its arguments."""
     if kind == "operator":
         written, wanted = read_operator_parts(reader), RoutineName(kind, "", _read_operands(reader))
         return wanted._replace(name=stored_routine(reader, written, wanted))
     written = read_function_parts(reader)
-    has_list = kind == "aggregate" or reader.next_is_symbol("(")
+    has_list = kind == "aggregate" or reader.next_is("(")
     arguments, has_modes = read_arguments(reader, is_aggregate=kind == "aggregate") if has_list else (None, False)
     wanted = RoutineName(kind, "", arguments, has_modes)
     return wanted._replace(name=stored_routine(reader, written, wanted))
 
 
 def read_arguments(
-    reader: TokenReader, *, defaults: bool = False, is_aggregate: bool = False
+    reader: UtilityReader, *, defaults: bool = False, is_aggregate: bool = False
 ) -> tuple[tuple[Argument, ...], bool]:
     """Consume an argument list. Also return whether any argument has an explicit mode."""
-    reader.expect_symbol("(")
+    reader.expect("(")
     found: list[Argument] = []
     has_modes = False
-    is_empty = reader.accept_symbol("*") if is_aggregate else reader.next_is_symbol(")")
-    while not is_empty and (not found or reader.accept_symbol(",")):
+    is_empty = reader.accept("*") if is_aggregate else reader.next_is(")")
+    while not is_empty and (not found or reader.accept(",")):
         if is_aggregate and reader.next_is("order", "by"):
             break
         mode = _read_mode(reader)
@@ -99,46 +99,46 @@ def read_arguments(
         mode = mode or _read_mode(reader)
         has_modes |= mode is not None
         kind = read_type_text(reader)
-        has_default = defaults and (reader.accept("default") or reader.accept_symbol("="))
+        has_default = defaults and (reader.accept("default") or reader.accept("="))
         found.append(Argument(name, kind, mode or "in", _read_default(reader) if has_default else None))
     if is_aggregate and reader.next_is("order", "by"):
-        raise reader.not_supported("a user-defined ordered-set aggregate")
-    reader.expect_symbol(")")
+        raise reader.unsupported("a user-defined ordered-set aggregate")
+    reader.expect(")")
     return tuple(found), has_modes
 
 
-def _read_mode(reader: TokenReader) -> Mode | None:
+def _read_mode(reader: UtilityReader) -> Mode | None:
     if reader.accept("in", "out"):
         return "inout"
     word = reader.accept_one_of("in", "out", "inout", "variadic")
-    return None if word is None else cast(Mode, word.value)
+    return None if word is None else cast(Mode, word)
 
 
-def _is_named(reader: TokenReader) -> bool:
-    first, second = reader.peek(), reader.peek(1)
+def _is_named(reader: UtilityReader) -> bool:
+    first, second = reader.token(), reader.token(1)
     names = TokenKind.WORD, TokenKind.QUOTED_NAME
     if first is None or second is None or first.kind not in names or second.kind not in names:
         return False
     return not (second.is_word(*_SECOND_WORDS) or first.is_word("interval"))
 
 
-def _read_default(reader: TokenReader) -> str:
-    start, depth = reader.offset, 0
-    while (token := reader.peek()) is not None and not (depth == 0 and token.is_symbol(",", ")")):
+def _read_default(reader: UtilityReader) -> str:
+    start, depth = reader.start, 0
+    while (token := reader.token()) is not None and not (depth == 0 and token.is_symbol(",", ")")):
         depth += reader.take().is_symbol("(", "[") - token.is_symbol(")", "]")
-    text = reader.slice(start, max(start, reader.previous_end()))
+    text = reader.slice(start, max(start, reader.end))
     with within(reader, start):
         return default_expression(text, None) or canonical_text(text)
 
 
-def read_type_text(reader: TokenReader) -> str:
+def read_type_text(reader: UtilityReader) -> str:
     """Consume a type. ``table.column%TYPE`` and the existence of a user-defined type are left to the statement."""
     length = 1
-    while (dot := reader.peek(length)) is not None and dot.is_symbol("."):
+    while (dot := reader.token(length)) is not None and dot.is_symbol("."):
         length += 2
-    start, first, last, after = reader.offset, reader.peek(), reader.peek(length - 1), reader.peek(length)
+    start, first, last, after = reader.start, reader.token(), reader.token(length - 1), reader.token(length)
     if first is None or last is None or last.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
-        raise reader.syntax_error(expected="a type")
+        raise reader.error(expected="a type")
     if after is not None and after.is_symbol("%"):
         table, column = reader.column_name("Specify the column as table.column%TYPE.")
         reader.take()
@@ -157,16 +157,16 @@ def read_type_text(reader: TokenReader) -> str:
             return str(read_declared_type(reader).unconstrained)
     if (array := read_user_array(reader)) is not None and array.element is not None:
         return f"{user_type_text(array.element.name)}[]"
-    written = reader.dotted_name("a type"), start, reader.previous_end()
+    written = reader.dotted_name("a type"), start, reader.end
     name = reader.type_name(*written) if isinstance(reader, ResolvingReader) else reader.object_name(*written)
     return user_type_text(name) + _read_brackets(reader)
 
 
-def _read_brackets(reader: TokenReader) -> str:
+def _read_brackets(reader: UtilityReader) -> str:
     is_array = reader.accept("array")
-    while reader.accept_symbol("["):
+    while reader.accept("["):
         is_array = True
         if reader.next_is_number():
             reader.take()
-        reader.expect_symbol("]")
+        reader.expect("]")
     return "[]" * is_array

@@ -28,7 +28,8 @@ from exdbsql.schema.model.ddl_statements import AlterRoutine, CreateRoutine, Ddl
 from exdbsql.schema.model.routines import INVALID_DEFINITION, Argument, Routine
 from exdbsql.schema.model.stored_calls import STATEMENT_WORDS
 from exdbsql.schema.syntax.parse import parse_expression, parse_statement
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _FLAGS: Final[dict[tuple[str, ...], tuple[str, Any]]] = {
     **{(word,): ("volatility", word) for word in ("immutable", "stable", "volatile")},
@@ -48,7 +49,7 @@ _OF_PROCEDURES: Final = ("language", "body", "is_security_definer")
 _OTHER_LANGUAGES: Final = ("c", "internal", "plperl", "plpython", "pltcl", "plv8", "pljava", "pllua", "plr", "plsh")
 
 
-def read_routine_statement(reader: TokenReader) -> DdlStatement | None:
+def read_routine_statement(reader: UtilityReader) -> DdlStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
     if any(
         reader.next_is(verb, "operator", word) for verb in ("create", "alter", "drop") for word in ("class", "family")
@@ -70,7 +71,7 @@ def read_routine_statement(reader: TokenReader) -> DdlStatement | None:
             return _read_alter(reader, kind)
         if reader.accept("drop", kind):
             if_exists, names = read_if_exists(reader), [read_routine_name(reader, kind)]
-            while reader.accept_symbol(","):
+            while reader.accept(","):
                 names.append(read_routine_name(reader, kind))
             return DropRoutine(tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade"))
     return None
@@ -80,7 +81,7 @@ def _invalid(message: str) -> ProgrammingError:
     return ProgrammingError(message, sqlstate=INVALID_DEFINITION)
 
 
-def _read_create(reader: TokenReader, kind: Literal["function", "procedure"], *, or_replace: bool) -> CreateRoutine:
+def _read_create(reader: UtilityReader, kind: Literal["function", "procedure"], *, or_replace: bool) -> CreateRoutine:
     name = stored_routine(reader, read_function_parts(reader))
     arguments, _ = read_arguments(reader, defaults=True)
     result, returns_set = "", False
@@ -115,32 +116,28 @@ def _require_language(name: str) -> None:
         raise ProgrammingError(f'language "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
 
 
-def _read_table_columns(reader: TokenReader) -> tuple[Argument, ...]:
-    reader.expect_symbol("(")
-    columns: list[Argument] = []
-    while not columns or reader.accept_symbol(","):
-        columns.append(Argument(reader.name("a column name"), read_type_text(reader), "table"))
-    reader.expect_symbol(")")
+def _read_table_columns(reader: UtilityReader) -> tuple[Argument, ...]:
+    columns = reader.in_parentheses(lambda _: Argument(reader.name("a column name"), read_type_text(reader), "table"))
     return tuple(columns)
 
 
 def _read_options(
-    reader: TokenReader, kind: str, *, creating: bool
+    reader: UtilityReader, kind: str, *, creating: bool
 ) -> tuple[dict[str, Any], tuple[SettingChange, ...]]:
     """The options by the names of the fields of `Routine`, and the SET and RESET clauses."""
     options: dict[str, Any] = {}
     settings: list[SettingChange] = []
     while True:
-        token = reader.peek()
+        token = reader.token()
         if verb := reader.accept_one_of("set", "reset"):
-            settings.append(_read_setting(reader, resets=verb.is_word("reset")))
+            settings.append(_read_setting(reader, resets=verb == "reset"))
             continue
         if kind == "procedure" and reader.next_is("window"):
             raise _invalid("invalid attribute in procedure definition")
         found = _read_option(reader) or (_read_definition(reader, options) if creating else None)
         if found is None:
             return options, tuple(settings)
-        with reader.at(token):
+        with reader.locating(token):
             if kind == "procedure" and found[0] not in _OF_PROCEDURES:
                 raise _invalid("invalid attribute in procedure definition")
             if found[0] in options:
@@ -148,16 +145,16 @@ def _read_options(
         options[found[0]] = found[1]
 
 
-def _read_option(reader: TokenReader) -> tuple[str, Any] | None:
-    if word := reader.accept_one_of("cost", "rows"):
-        is_negative = reader.accept_symbol("-")
-        if (number := reader.peek()) is None or number.kind is not TokenKind.NUMBER or not _is_float(number.value):
-            raise reader.syntax_error(expected="a number")
+def _read_option(reader: UtilityReader) -> tuple[str, Any] | None:
+    if word := reader.accept_token("cost", "rows"):
+        is_negative = reader.accept("-")
+        if (number := reader.token()) is None or number.kind is not TokenKind.NUMBER or not _is_float(number.value):
+            raise reader.error(expected="a number")
         if (value := float(reader.take().value)) == 0 or is_negative:
             raise ProgrammingError(f"{word.value.upper()} must be positive", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
         return word.value, value
-    if word := reader.accept_one_of("support", "transform", "window"):
-        raise reader.not_supported(f"{word.value.upper()} for a function", at=word)
+    if word := reader.accept_token("support", "transform", "window"):
+        raise reader.unsupported(f"{word.value.upper()} for a function", at=word)
     found = next((flag for words, flag in _FLAGS.items() if reader.accept(*words)), None)
     if found is None and reader.next_is("parallel"):
         message = 'parameter "parallel" must be SAFE, RESTRICTED, or UNSAFE'
@@ -172,23 +169,23 @@ def _is_float(text: str) -> bool:
         return False
 
 
-def _read_definition(reader: TokenReader, options: dict[str, Any]) -> tuple[str, str] | None:
+def _read_definition(reader: UtilityReader, options: dict[str, Any]) -> tuple[str, str] | None:
     if reader.accept("language"):
-        is_string = (token := reader.peek()) is not None and token.kind is TokenKind.STRING
+        is_string = (token := reader.token()) is not None and token.kind is TokenKind.STRING
         return "language", reader.take().value if is_string else reader.name("a language")
     if not reader.accept("as"):
         return None
-    if (body := reader.peek()) is None or body.kind is not TokenKind.STRING:
-        raise reader.syntax_error(expected="a string constant")
+    if (body := reader.token()) is None or body.kind is not TokenKind.STRING:
+        raise reader.error(expected="a string constant")
     reader.take()
-    if reader.next_is_symbol(","):
+    if reader.next_is(","):
         language = options.get("language", "c")
         _require_language(language)
         raise _invalid(f'only one AS item needed for language "{language}"')
     return "body", body.value
 
 
-def _read_setting(reader: TokenReader, *, resets: bool) -> SettingChange:
+def _read_setting(reader: UtilityReader, *, resets: bool) -> SettingChange:
     if resets and reader.accept("all"):
         return SettingChange(None)
     special = {("time", "zone"): "timezone", ("session", "authorization"): "session_authorization"}
@@ -196,12 +193,12 @@ def _read_setting(reader: TokenReader, *, resets: bool) -> SettingChange:
     needs_operator, name = not name, name or ".".join(reader.dotted_name("the name of a setting")).lower()
     if resets or reader.accept("from", "current"):
         return SettingChange(name, from_current=not resets)
-    if needs_operator and not (reader.accept_symbol("=") or reader.accept("to") or name == "role"):
-        raise reader.syntax_error(expected="TO")
+    if needs_operator and not (reader.accept("=") or reader.accept("to") or name == "role"):
+        raise reader.error(expected="TO")
     return SettingChange(name, read_setting_value(reader, name))
 
 
-def _read_standard_body(reader: TokenReader) -> tuple[str, str] | None:
+def _read_standard_body(reader: UtilityReader) -> tuple[str, str] | None:
     """The form and the canonical text of RETURN or BEGIN ATOMIC. In the latter, RETURN becomes SELECT."""
     if reader.accept("return"):
         return "return", _read_body_part(reader, is_expression=True)
@@ -211,36 +208,36 @@ def _read_standard_body(reader: TokenReader) -> tuple[str, str] | None:
     while not reader.accept("end"):
         if reader.accept("return"):
             statements.append(f"SELECT {_read_body_part(reader, is_expression=True)}")
-        elif (first := reader.peek()) is None:
-            raise reader.syntax_error(expected="END")
+        elif (first := reader.token()) is None:
+            raise reader.error(expected="END")
         elif first.kind is TokenKind.WORD and not first.is_word(*STATEMENT_WORDS):
             raise NotSupportedError(f"{first.value.upper()} is not yet supported in unquoted SQL function body")
         elif not first.is_symbol(";"):
             statements.append(_read_body_part(reader, is_expression=False))
-        reader.expect_symbol(";")
+        reader.expect(";")
     return "atomic", "; ".join(statements)
 
 
-def _read_body_part(reader: TokenReader, *, is_expression: bool) -> str:
-    start = reader.offset
-    while reader.peek() is not None and not reader.next_is_symbol(";"):
+def _read_body_part(reader: UtilityReader, *, is_expression: bool) -> str:
+    start = reader.start
+    while reader.key != END and not reader.next_is(";"):
         reader.take()
-    text = reader.slice(start, max(start, reader.previous_end()))
+    text = reader.slice(start, max(start, reader.end))
     with within(reader, start):
         (parse_expression if is_expression else parse_statement)(text)
     return canonical_text(text)
 
 
-def _read_alter(reader: TokenReader, kind: str) -> AlterRoutine:
+def _read_alter(reader: UtilityReader, kind: str) -> AlterRoutine:
     target = read_routine_name(reader, kind)
     if reader.accept("rename", "to"):
         return AlterRoutine(target, new_name=sibling_name(target.name, reader.name("a new name")))
     if reader.accept("set", "schema"):
         return AlterRoutine(target, schema=reader.schema_name())
     if reader.next_is("depends") or reader.next_is("no", "depends"):
-        raise reader.not_supported("DEPENDS ON EXTENSION")
+        raise reader.unsupported("DEPENDS ON EXTENSION")
     options, settings = ({}, ()) if kind == "aggregate" else _read_options(reader, "routine", creating=False)
     if not options and not settings:
-        raise reader.syntax_error()
+        raise reader.error()
     reader.accept("restrict")
     return AlterRoutine(target, options, settings)

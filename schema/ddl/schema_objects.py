@@ -14,15 +14,16 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.schema_objects import PARTS, STATISTICS_KINDS, Collation, ExtendedStatistics
+from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.collations import is_libc_locale
 from exdbsql.schema.types.sql_types import BOOLEAN
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _OPTIONS: Final = ("provider", "locale", "lc_collate", "lc_ctype", "deterministic", "version", "rules")
 _MAX_TARGET: Final = 10_000
 
 
-def read_object_statement(reader: TokenReader) -> ddl.DdlStatement | None:
+def read_object_statement(reader: UtilityReader) -> ddl.DdlStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
     for kind, part in PARTS.items():
         if reader.accept("create", kind):
@@ -36,7 +37,7 @@ def read_object_statement(reader: TokenReader) -> ddl.DdlStatement | None:
             return ddl.AlterObject(kind, reader.entry_name(part), {"comment": read_comment_text(reader)})
         if reader.accept("drop", kind):
             if_exists, names = read_if_exists(reader), [reader.entry_name(part)]
-            while reader.accept_symbol(","):
+            while reader.accept(","):
                 names.append(reader.entry_name(part))
             return ddl.DropObject(
                 kind, tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade")
@@ -44,7 +45,7 @@ def read_object_statement(reader: TokenReader) -> ddl.DdlStatement | None:
     return None
 
 
-def _read_change(reader: TokenReader, kind: str, name: str) -> dict[str, object]:
+def _read_change(reader: UtilityReader, kind: str, name: str) -> dict[str, object]:
     if reader.accept("rename", "to"):
         return {"name": sibling_name(name, reader.name("a new name"))}
     if reader.accept("set", "schema"):
@@ -64,7 +65,7 @@ def _invalid(message: str) -> ProgrammingError:
     return ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
 
 
-def _read_collation(reader: TokenReader, name: str) -> Collation:
+def _read_collation(reader: UtilityReader, name: str) -> Collation:
     if reader.accept("from"):
         return Collation(name, "", read_collation_name(reader))
     options = _read_options(reader)
@@ -73,7 +74,7 @@ def _read_collation(reader: TokenReader, name: str) -> Collation:
         BOOLEAN.parse(options.get("deterministic", "t")),
     )
     if "rules" in options or provider == "builtin":
-        raise reader.not_supported("a collation with RULES" if "rules" in options else "the provider builtin")
+        raise reader.unsupported("a collation with RULES" if "rules" in options else "the provider builtin")
     if provider not in ("icu", "libc"):
         raise _invalid(f"unrecognized collation provider: {provider}")
     if "locale" in options and options.keys() & {"lc_collate", "lc_ctype"}:
@@ -86,45 +87,45 @@ def _read_collation(reader: TokenReader, name: str) -> Collation:
             raise ProgrammingError(f'could not create locale "{locale}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
         locales.append(locale)
     if provider == "libc" and not is_deterministic:
-        raise reader.not_supported("a nondeterministic collation with the provider libc")
+        raise reader.unsupported("a nondeterministic collation with the provider libc")
     return Collation(name, provider, locales[0], "".join(locales[1:]), is_deterministic)
 
 
-def _read_options(reader: TokenReader) -> dict[str, str]:
-    reader.expect_symbol("(")
+def _read_options(reader: UtilityReader) -> dict[str, str]:
+    reader.expect("(")
     options: dict[str, str] = {}
-    while not options or reader.accept_symbol(","):
+    while not options or reader.accept(","):
         name = reader.name("an attribute")
         if name not in _OPTIONS or name in options:
             problem = "is given twice" if name in options else "not recognized"
             raise ProgrammingError(f'collation attribute "{name}" {problem}', sqlstate=sqlstate.SYNTAX_ERROR)
-        if name == "deterministic" and not reader.next_is_symbol("="):
+        if name == "deterministic" and not reader.next_is("="):
             options[name] = "true"
             continue
-        reader.expect_symbol("=")
-        if (token := reader.peek()) is None or token.kind is TokenKind.SYMBOL:
-            raise reader.syntax_error(expected="a value")
+        reader.expect("=")
+        if (token := reader.token()) is None or token.kind is TokenKind.SYMBOL:
+            raise reader.error(expected="a value")
         options[name] = reader.take().value
-    reader.expect_symbol(")")
+    reader.expect(")")
     return options
 
 
-def _read_statistics(reader: TokenReader, name: str) -> ExtendedStatistics:
+def _read_statistics(reader: UtilityReader, name: str) -> ExtendedStatistics:
     kinds, keys = set[str](), list[str]()
-    if reader.accept_symbol("("):
-        while not kinds or reader.accept_symbol(","):
+    if reader.accept("("):
+        while not kinds or reader.accept(","):
             kinds.add(kind := reader.name("a statistics kind"))
             if kind not in STATISTICS_KINDS:
                 raise ProgrammingError(f'unrecognized statistics kind "{kind}"', sqlstate=sqlstate.SYNTAX_ERROR)
-        reader.expect_symbol(")")
+        reader.expect(")")
     reader.expect("on")
-    while not keys or reader.accept_symbol(","):
+    while not keys or reader.accept(","):
         keys.append(
             read_key_expression(reader, "", "statistics expressions")
             or canonical_text(quote_name(reader.name("a column")))
         )
     reader.expect("from")
     table = read_relation_name(reader)
-    if reader.peek() is not None:
-        raise reader.not_supported("anything but one table after FROM in CREATE STATISTICS")
+    if reader.key != END:
+        raise reader.unsupported("anything but one table after FROM in CREATE STATISTICS")
     return ExtendedStatistics(name, table, tuple(keys), tuple(kind for kind in STATISTICS_KINDS if kind in kinds))

@@ -8,40 +8,40 @@ from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_re
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Identity
-from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import read_type
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
-def read_sequence_name(reader: TokenReader, *, new: bool) -> tuple[str, bool]:
+def read_sequence_name(reader: UtilityReader, *, new: bool) -> tuple[str, bool]:
     """The name behind CREATE (`new`), ALTER or DROP SEQUENCE, and whether IF [NOT] EXISTS stood before it."""
     lenient = read_if_not_exists(reader) if new else read_if_exists(reader)
     return read_relation_name(reader), lenient
 
 
 def read_sequence_options(
-    reader: TokenReader, *, in_parentheses: bool = False, altering: bool = False
+    reader: UtilityReader, *, in_parentheses: bool = False, altering: bool = False
 ) -> SequenceOptions:
     """The options up to the first token that is none; with `in_parentheses` (identity columns) they may be missing."""
     options = SequenceOptions()
-    if in_parentheses and not reader.accept_symbol("("):
+    if in_parentheses and not reader.accept("("):
         return options
     given: set[str] = set()
     while True:
-        token = reader.peek()
+        token = reader.token()
         found = _read_option(reader, in_parentheses=in_parentheses, altering=altering)
         if found is None:
             break
-        with reader.at(token):
+        with reader.locating(token):
             if found[0] in given:
                 raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
         given.add(found[0])
         options = replace(options, **{found[0]: found[1]})
     if in_parentheses:
-        reader.expect_symbol(")")
+        reader.expect(")")
     return options
 
 
-def read_identity_kind(reader: TokenReader) -> Identity:
+def read_identity_kind(reader: UtilityReader) -> Identity:
     """Consume ALWAYS or BY DEFAULT."""
     if reader.accept("always"):
         return Identity.ALWAYS
@@ -49,26 +49,26 @@ def read_identity_kind(reader: TokenReader) -> Identity:
     return Identity.BY_DEFAULT
 
 
-def read_identity_changes(reader: TokenReader) -> tuple[Identity | None, SequenceOptions]:
+def read_identity_changes(reader: UtilityReader) -> tuple[Identity | None, SequenceOptions]:
     """Consume a series of ``SET GENERATED ...``, ``SET sequence_option`` and ``RESTART``."""
     given: dict[str, Any] = {}
     while reader.next_is("restart") or reader.accept("set"):
-        token = reader.peek()
+        token = reader.token()
         found = (
             ("identity", read_identity_kind(reader))
             if reader.accept("generated")
             else _read_option(reader, in_parentheses=False, altering=True)
         )
         if found is None or found[0] in ("type", "owned_by"):
-            raise reader.syntax_error(expected="DEFAULT, NOT NULL, DATA TYPE, GENERATED or a sequence option")
+            raise reader.error(expected="DEFAULT, NOT NULL, DATA TYPE, GENERATED or a sequence option")
         if found[0] in given:
-            with reader.at(token):
+            with reader.locating(token):
                 raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
         given[found[0]] = found[1]
     return given.pop("identity", None), SequenceOptions(**given)
 
 
-def _read_option(reader: TokenReader, *, in_parentheses: bool, altering: bool) -> tuple[str, Any] | None:
+def _read_option(reader: UtilityReader, *, in_parentheses: bool, altering: bool) -> tuple[str, Any] | None:
     if in_parentheses and reader.accept("sequence", "name"):
         return "name", reader.identity_sequence_name()
     if not in_parentheses and reader.accept("as"):
@@ -76,8 +76,8 @@ def _read_option(reader: TokenReader, *, in_parentheses: bool, altering: bool) -
     if reader.accept("no"):
         refused = reader.accept_one_of("minvalue", "maxvalue", "cycle")
         if refused is None:
-            raise reader.syntax_error(expected="MINVALUE, MAXVALUE or CYCLE")
-        return {"minvalue": ("minimum", "NO"), "maxvalue": ("maximum", "NO"), "cycle": ("cycle", False)}[refused.value]
+            raise reader.error(expected="MINVALUE, MAXVALUE or CYCLE")
+        return {"minvalue": ("minimum", "NO"), "maxvalue": ("maximum", "NO"), "cycle": ("cycle", False)}[refused]
     if reader.accept("cycle"):
         return "cycle", True
     if reader.accept("owned", "by"):
@@ -99,7 +99,7 @@ def _read_option(reader: TokenReader, *, in_parentheses: bool, altering: bool) -
     return None
 
 
-def _read_owner(reader: TokenReader) -> tuple[str, ...]:
+def _read_owner(reader: UtilityReader) -> tuple[str, ...]:
     if reader.accept("none"):
         return ()
     return reader.column_name("Specify OWNED BY table.column or OWNED BY NONE.")

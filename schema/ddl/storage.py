@@ -14,7 +14,7 @@ from exdbsql.schema.model.ddl_actions import StorageSetting
 from exdbsql.schema.model.table import StorageOption
 from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _STORED: Final = ("storage", "on_conflict", "strict_conflicts")
 _PARAMETERS: Final = (
@@ -24,44 +24,40 @@ _PARAMETERS: Final = (
 )  # fmt: skip
 
 
-def read_parameters(reader: TokenReader, *, any_name: bool = False, further: tuple[str, ...] = ()) -> dict[str, str]:
+def read_parameters(reader: UtilityReader, *, any_name: bool = False, further: tuple[str, ...] = ()) -> dict[str, str]:
     """Consume ``(name [= value], ...)``. Without `any_name`, an unknown name raises ProgrammingError 22023."""
-    reader.expect_symbol("(")
-    found = [_read_parameter(reader, any_name, further)]
-    while reader.accept_symbol(","):
-        found.append(_read_parameter(reader, any_name, further))
-    reader.expect_symbol(")")
+    found = reader.in_parentheses(lambda _: _read_parameter(reader, any_name, further))
     return dict(found)
 
 
-def _read_parameter(reader: TokenReader, any_name: bool, further: tuple[str, ...]) -> tuple[str, str]:
-    token = reader.peek()
+def _read_parameter(reader: UtilityReader, any_name: bool, further: tuple[str, ...]) -> tuple[str, str]:
+    token = reader.token()
     name = reader.name("a storage parameter")
-    if name == "toast" and reader.accept_symbol("."):
+    if name == "toast" and reader.accept("."):
         name = reader.name("a storage parameter")
     value = "true"
-    if reader.accept_symbol("="):
-        sign = "-" if reader.accept_symbol("-") else ""
-        if (following := reader.peek()) is None or following.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER):
-            raise reader.syntax_error(expected="a value")
+    if reader.accept("="):
+        sign = "-" if reader.accept("-") else ""
+        if (following := reader.token()) is None or following.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER):
+            raise reader.error(expected="a value")
         value = sign + reader.take().value
     if name != "on_conflict":  # it can contain a quoted name
         value = value.lower()
     if name == "oids" and value not in ("false", "off", "0"):
-        raise reader.not_supported("WITH OIDS", at=token)
+        raise reader.unsupported("WITH OIDS", at=token)
     known = *_PARAMETERS, *further
     if not (any_name or name in known or name.startswith(("autovacuum_", "vacuum_"))):
-        with reader.at(token):
+        with reader.locating(token):
             code, hint = sqlstate.INVALID_PARAMETER_VALUE, did_you_mean(name, known)
             raise ProgrammingError(f'unrecognized parameter "{name}"', sqlstate=code, hint=hint)
     return name, value
 
 
-def read_table_parameters(reader: TokenReader) -> StorageSetting:
+def read_table_parameters(reader: UtilityReader) -> StorageSetting:
     """Consume the parameters of a table, and return those that have an effect."""
-    token = reader.peek()
+    token = reader.token()
     found = read_parameters(reader, further=_STORED)
-    with reader.at(token):
+    with reader.locating(token):
         if (storage := found.get("storage")) not in (None, *get_args(StorageOption)):
             raise ProgrammingError(
                 f'invalid value for enum option "storage": {storage}',
@@ -80,14 +76,14 @@ def _boolean(name: str, value: str) -> bool:
     return value in ("true", "on", "yes", "1")
 
 
-def accept_table_parameters(reader: TokenReader) -> StorageSetting:
+def accept_table_parameters(reader: UtilityReader) -> StorageSetting:
     """Consume an optional ``WITH (...)`` of a table."""
     if reader.next_is("with", "oids"):
-        raise reader.not_supported("WITH OIDS")
+        raise reader.unsupported("WITH OIDS")
     return read_table_parameters(reader) if reader.accept("with") else StorageSetting()
 
 
-def accept_view_parameters(reader: TokenReader) -> StorageOption:
+def accept_view_parameters(reader: UtilityReader) -> StorageOption:
     """Consume an optional ``WITH (...)`` of a materialized view, and return its storage option."""
     parameters = accept_table_parameters(reader)
     if parameters.on_conflict is not None:
@@ -97,13 +93,13 @@ def accept_view_parameters(reader: TokenReader) -> StorageOption:
     return parameters.storage or "auto"
 
 
-def accept_parameters(reader: TokenReader) -> None:
+def accept_parameters(reader: UtilityReader) -> None:
     """Consume an optional ``WITH (...)`` of an index."""
     if reader.accept("with"):
         read_parameters(reader)
 
 
-def accept_tablespace(reader: TokenReader, *prefix: str) -> bool:
+def accept_tablespace(reader: UtilityReader, *prefix: str) -> bool:
     """Consume an optional ``TABLESPACE name`` that follows the keywords in `prefix`."""
     if not reader.accept(*prefix, "tablespace"):
         return False
@@ -111,54 +107,54 @@ def accept_tablespace(reader: TokenReader, *prefix: str) -> bool:
     return True
 
 
-def accept_column_storage(reader: TokenReader, *prefix: str) -> bool:
+def accept_column_storage(reader: UtilityReader, *prefix: str) -> bool:
     """Consume an optional STORAGE or COMPRESSION clause that follows the keywords in `prefix`."""
     for clause, choices in (("storage", ("plain", "external", "extended", "main")), ("compression", ("pglz", "lz4"))):
         if reader.accept(*prefix, clause):
             if not reader.accept_one_of(*choices, "default"):
-                raise reader.syntax_error(expected=f"{', '.join(choices).upper()} or DEFAULT")
+                raise reader.error(expected=f"{', '.join(choices).upper()} or DEFAULT")
             return True
     return False
 
 
-def read_collation_name(reader: TokenReader) -> str:
+def read_collation_name(reader: UtilityReader) -> str:
     """Consume the name of a collation. Return the stored name of a user-defined one, which need not exist."""
-    token, dot, last = map(reader.peek, range(3))
+    token, dot, last = map(reader.token, range(3))
     name = last if dot is not None and dot.is_symbol(".") else token
     if token is not None and name is not None and (token.value == "pg_catalog" or is_collation(name.value)):
         return read_qualified_name(reader, "a collation")
     return reader.entry_name("collations")
 
 
-def read_collation(reader: TokenReader, sql_type: SqlType | None = None) -> str | None:
+def read_collation(reader: UtilityReader, sql_type: SqlType | None = None) -> str | None:
     """Consume an optional COLLATE clause for a column of this type. Return None for the default collation."""
-    token = reader.peek()
+    token = reader.token()
     if not reader.accept("collate"):
         return None
     name = read_collation_name(reader)
     if sql_type is not None and not (sql_type.element or sql_type).is_text:
-        with reader.at(token):
+        with reader.locating(token):
             message = f"collations are not supported by type {sql_type}"
             raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
     return None if name == "default" else name
 
 
-def read_qualified_name(reader: TokenReader, what: str) -> str:
+def read_qualified_name(reader: UtilityReader, what: str) -> str:
     """Consume ``[schema.]name`` and return the name."""
     name = reader.name(what)
-    return reader.name(what) if reader.accept_symbol(".") else name
+    return reader.name(what) if reader.accept(".") else name
 
 
-def accept_parameter_change(reader: TokenReader) -> bool:
+def accept_parameter_change(reader: UtilityReader) -> bool:
     """Consume an optional ``SET (...)`` or ``RESET (...)``."""
-    following = reader.peek(1)
+    following = reader.token(1)
     if following is None or not following.is_symbol("(") or not reader.accept_one_of("set", "reset"):
         return False
     read_parameters(reader)
     return True
 
 
-def accept_column_setting(reader: TokenReader) -> bool:
+def accept_column_setting(reader: UtilityReader) -> bool:
     """Consume an optional storage action of ALTER COLUMN."""
     if reader.accept("set", "statistics"):
         if not reader.accept("default"):
@@ -167,11 +163,11 @@ def accept_column_setting(reader: TokenReader) -> bool:
     return accept_column_storage(reader, "set") or accept_parameter_change(reader)
 
 
-def read_table_setting(reader: TokenReader) -> StorageSetting | None:
+def read_table_setting(reader: UtilityReader) -> StorageSetting | None:
     """Consume an optional storage action of ALTER TABLE."""
     if reader.accept("cluster", "on") or reader.accept("replica", "identity", "using", "index"):
         return StorageSetting(index=reader.name("an index name"))
-    if (following := reader.peek(1)) is not None and following.is_symbol("("):
+    if reader.peek() == "(":
         if reader.accept("set"):
             return read_table_parameters(reader)
         if reader.accept("reset"):

@@ -34,8 +34,8 @@ from exdbsql.schema.model.table_rules import (
 )
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, SMALLINT, TEXT, SqlType
-from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import read_declared_type
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _KIND_WORDS: Final = tuple(kind.value.lower() for kind in TableKind)
 _SERIAL: Final = {
@@ -57,30 +57,30 @@ _REFUSED_TABLE_OPTIONS: Final = {
 }
 
 
-def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
+def read_create_table(reader: UtilityReader, create: Token) -> CreateTable | None:
     """What follows CREATE, if it is a table; None, with nothing but a modifier consumed, if it is something else."""
-    start = reader.peek()
-    kind = reader.accept_one_of(*_KIND_WORDS)
+    start = reader.token()
+    kind = reader.accept_token(*_KIND_WORDS)
     is_temporary = accept_temporary(reader, kind)
     if reader.next_is("unlogged", "table"):
         reader.accept("unlogged")
     if (modifier := reader.accept_one_of("global")) and reader.next_is("table"):
-        raise reader.not_supported(f"CREATE {modifier.value.upper()} TABLE", at=start)
+        raise reader.unsupported(f"CREATE {modifier.upper()} TABLE", at=start)
     if not reader.accept("table"):
         if is_temporary:
-            thing = reader.peek()
-            raise reader.not_supported(f"CREATE TEMPORARY {thing.value.upper() if thing else ''}", at=start)
+            thing = reader.token()
+            raise reader.unsupported(f"CREATE TEMPORARY {thing.value.upper() if thing else ''}", at=start)
         if kind is None:
             return None
-        raise reader.syntax_error(expected="TABLE")
+        raise reader.error(expected="TABLE")
     if_not_exists = read_if_not_exists(reader)
     name = read_relation_name(reader)
     is_temporary |= is_temporary_name(name)
     draft = TableDraft(temporary_name(name) if is_temporary else name)
-    head = reader.text[create.start : reader.offset]
+    head = reader.text[create.start : reader.start]
     partition = _read_partition_of(reader, draft.name)
     elements, clauses = ([], []) if partition else _read_elements(reader, draft)
-    tail_start = reader.previous_end()
+    tail_start = reader.end
     key = read_partition_key(reader, draft.name)
     if key is not None and draft.no_inherit:
         message = f'cannot add NO INHERIT constraint to partitioned table "{draft.name}"'
@@ -111,38 +111,38 @@ def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
     if clauses:
         for _, begin, end in (*draft.checks, *draft.generated):
             reader.slice(begin, end)  # Their names are resolved now, although their columns are not known yet.
-        tail = reader.text[tail_start : reader.previous_end()]
+        tail = reader.text[tail_start : reader.end]
         return CreateTableLike(table, if_not_exists, (), tuple(clauses), tuple(elements), head, tail)
     return CreateTable(table, if_not_exists, tuple(draft.sequences), exclusions=tuple(draft.exclusions))
 
 
-def accept_temporary(reader: TokenReader, kind: Token | None) -> bool:
+def accept_temporary(reader: UtilityReader, kind: Token | None) -> bool:
     """Consumes TEMP or TEMPORARY; LOCAL or GLOBAL before it means nothing, as in PostgreSQL."""
     if reader.next_is("global", "temp") or reader.next_is("global", "temporary"):
         reader.take()
     found = reader.accept_one_of("temp", "temporary")
     if found is not None and kind is not None and kind.value != "local":
-        raise reader.not_supported(f"a temporary table that is {kind.value}", at=kind)
+        raise reader.unsupported(f"a temporary table that is {kind.value}", at=kind)
     return found is not None
 
 
-def read_on_commit(reader: TokenReader) -> OnCommit | None:
+def read_on_commit(reader: UtilityReader) -> OnCommit | None:
     """Consumes ON COMMIT ..., if it comes next."""
     if not reader.accept("on", "commit"):
         return None
     for action in OnCommit:
         if reader.accept(*action.value.lower().split()):
             return action
-    raise reader.syntax_error(expected="PRESERVE ROWS, DELETE ROWS or DROP")
+    raise reader.error(expected="PRESERVE ROWS, DELETE ROWS or DROP")
 
 
 def _read_options(
-    reader: TokenReader, kind: Token | None, parameters: StorageSetting
+    reader: UtilityReader, kind: Token | None, parameters: StorageSetting
 ) -> tuple[Token | None, StorageSetting]:
     """What follows the closing parenthesis: the kind, if it was not given before the word TABLE."""
-    if second := reader.accept_one_of(*_KIND_WORDS):
+    if second := reader.accept_token(*_KIND_WORDS):
         if kind is not None:
-            with reader.at(second):
+            with reader.locating(second):
                 raise ProgrammingError("the table kind is specified more than once", sqlstate=sqlstate.SYNTAX_ERROR)
         kind = second
         later = accept_storage(reader)
@@ -152,13 +152,13 @@ def _read_options(
             strict_conflicts=parameters.strict_conflicts if later.strict_conflicts is None else later.strict_conflicts,
         )
     _refuse_options(reader)
-    token = reader.peek()
+    token = reader.token()
     if token is not None and token.is_word("engine", "strict"):
-        raise reader.syntax_error(hint=f"The column list can be followed by {', '.join(k.value for k in TableKind)}.")
+        raise reader.error(hint=f"The column list can be followed by {', '.join(k.value for k in TableKind)}.")
     return kind, parameters
 
 
-def accept_storage(reader: TokenReader) -> StorageSetting:
+def accept_storage(reader: UtilityReader) -> StorageSetting:
     """Consume the access method, storage parameters and tablespace of a table. Return the parameters."""
     reader.accept("using", "heap")
     parameters = StorageSetting() if reader.accept("without", "oids") else accept_table_parameters(reader)
@@ -166,25 +166,25 @@ def accept_storage(reader: TokenReader) -> StorageSetting:
     return parameters
 
 
-def _refuse_options(reader: TokenReader) -> None:
-    token = reader.peek()
+def _refuse_options(reader: UtilityReader) -> None:
+    token = reader.token()
     if token is not None and token.is_word(*_REFUSED_TABLE_OPTIONS):
-        raise reader.not_supported(_REFUSED_TABLE_OPTIONS[token.value])
+        raise reader.unsupported(_REFUSED_TABLE_OPTIONS[token.value])
 
 
-def _read_elements(reader: TokenReader, draft: TableDraft) -> tuple[list[str], list[LikeClause]]:
+def _read_elements(reader: UtilityReader, draft: TableDraft) -> tuple[list[str], list[LikeClause]]:
     """Consume the list in parentheses. Return the texts of its columns and constraints, and its LIKE clauses."""
     if reader.next_is("as"):
-        raise reader.not_supported("CREATE TABLE AS")
+        raise reader.unsupported("CREATE TABLE AS")
     if reader.next_is("of"):
-        raise reader.not_supported("CREATE TABLE ... " + reader.take().value.upper())
-    reader.expect_symbol("(")
-    closing = reader.peek()
+        raise reader.unsupported("CREATE TABLE ... " + reader.take().value.upper())
+    reader.expect("(")
+    closing = reader.token()
     is_empty = closing is not None and closing.is_symbol(")")
     elements: list[str] = []
     clauses: list[LikeClause] = []
     while not is_empty:
-        start = reader.offset
+        start = reader.start
         if reader.accept("like"):
             clauses.append(LikeClause(read_relation_name(reader), _read_like_options(reader), len(elements)))
         else:
@@ -194,10 +194,10 @@ def _read_elements(reader: TokenReader, draft: TableDraft) -> tuple[list[str], l
                 reader.accept("not", "valid")  # A new table has no rows, so the constraint is valid.
             else:
                 read_column(reader, draft)
-            elements.append(reader.text[start : reader.previous_end()])
-        if not reader.accept_symbol(","):
+            elements.append(reader.text[start : reader.end])
+        if not reader.accept(","):
             break
-    reader.expect_symbol(")")
+    reader.expect(")")
     if not clauses:  # With LIKE, the complete statement is read again.
         _apply_not_null(draft)
     return elements, clauses
@@ -212,24 +212,24 @@ def _apply_not_null(draft: TableDraft) -> None:
         draft.columns[positions[name]] = replace(draft.columns[positions[name]], not_null=True)
 
 
-def _read_partition_of(reader: TokenReader, name: str) -> CreatePartition | None:
+def _read_partition_of(reader: UtilityReader, name: str) -> CreatePartition | None:
     """Consume PARTITION OF up to the end of the bound, if it comes next."""
     if not reader.accept("partition", "of"):
         return None
     parent, draft = read_relation_name(reader), TableDraft(name)
     require_same_persistence(parent, name, "create")
     actions: list[AlterAction] = []
-    if reader.accept_symbol("("):
+    if reader.accept("("):
         actions += _read_partition_element(reader, draft)
-        while reader.accept_symbol(","):
+        while reader.accept(","):
             actions += _read_partition_element(reader, draft)
-        reader.expect_symbol(")")
+        reader.expect(")")
     actions += [*constraints_of(reader, draft), *(SetNotNull(column, not_null=True) for column in draft.not_null)]
     table = Table(0, name, TableKind.REPLICATED, ())
     return CreatePartition(table, parent=parent, bound=read_bound(reader), actions=tuple(actions), declares_kind=False)
 
 
-def _read_partition_element(reader: TokenReader, draft: TableDraft) -> list[AlterAction]:
+def _read_partition_element(reader: UtilityReader, draft: TableDraft) -> list[AlterAction]:
     """Consume a constraint or the options of a column. Return the actions for what the draft does not collect."""
     if next_is_exclusion(reader):
         return [AddConstraint(read_exclusion(reader, draft))]
@@ -250,11 +250,11 @@ def _read_partition_element(reader: TokenReader, draft: TableDraft) -> list[Alte
         elif not read_column_constraint(reader, draft, seen):
             break
     if draft.generated or draft.sequences or draft.columns[-1].default:
-        raise reader.not_supported("a generated column, an identity or a named default in PARTITION OF")
+        raise reader.unsupported("a generated column, an identity or a named default in PARTITION OF")
     return [*actions, SetNotNull(name, not_null=True)] if draft.columns[-1].not_null else actions
 
 
-def constraints_of(reader: TokenReader, draft: TableDraft) -> tuple[AddConstraint, ...]:
+def constraints_of(reader: UtilityReader, draft: TableDraft) -> tuple[AddConstraint, ...]:
     """What the draft holds, the columns of its expressions not yet checked."""
     found = [AddConstraint(draft.primary_key, primary=True)] if draft.primary_key else []
     found += [AddConstraint(key, primary=key.is_primary) for key in draft.uniques]
@@ -265,22 +265,22 @@ def constraints_of(reader: TokenReader, draft: TableDraft) -> tuple[AddConstrain
     return (*found, *map(AddConstraint, draft.foreign_keys))
 
 
-def _read_like_options(reader: TokenReader) -> frozenset[str]:
+def _read_like_options(reader: UtilityReader) -> frozenset[str]:
     included: set[str] = set()
     while verb := reader.accept_one_of("including", "excluding"):
         option = reader.accept_one_of("all", *_LIKE_OPTIONS)
         if option is None:
-            raise reader.syntax_error(expected=f"{', '.join(_LIKE_OPTIONS).upper()} or ALL")
-        named = set(_LIKE_OPTIONS) if option.value == "all" else {option.value}
-        included = included | named if verb.value == "including" else included - named
+            raise reader.error(expected=f"{', '.join(_LIKE_OPTIONS).upper()} or ALL")
+        named = set(_LIKE_OPTIONS) if option == "all" else {option}
+        included = included | named if verb == "including" else included - named
     return frozenset(included)
 
 
-def read_column(reader: TokenReader, draft: TableDraft) -> None:
+def read_column(reader: UtilityReader, draft: TableDraft) -> None:
     """A column with its constraints, consumed into the draft."""
-    token = reader.peek()
+    token = reader.token()
     name = reader.name("a column name")
-    with reader.at(token):
+    with reader.locating(token):
         require_new_column(name, [column.name for column in draft.columns])
     base, domain = base_and_domain(_read_column_type(reader, draft, name))
     draft.columns.append(Column(name, base, domain=domain, collation=domain.collation if domain else None))
@@ -292,8 +292,8 @@ def read_column(reader: TokenReader, draft: TableDraft) -> None:
         pass
 
 
-def _read_column_type(reader: TokenReader, draft: TableDraft, name: str) -> SqlType:
-    token = reader.peek()
+def _read_column_type(reader: UtilityReader, draft: TableDraft, name: str) -> SqlType:
+    token = reader.token()
     serial = _SERIAL.get(token.value) if token is not None and token.kind is TokenKind.WORD else None
     if token is None or serial is None:
         return read_declared_type(reader)
@@ -302,16 +302,16 @@ def _read_column_type(reader: TokenReader, draft: TableDraft, name: str) -> SqlT
     return serial
 
 
-def _finish(reader: TokenReader, draft: TableDraft, kind: Token | None) -> Table:
+def _finish(reader: UtilityReader, draft: TableDraft, kind: Token | None) -> Table:
     """The table, once keys and expressions can be checked against all columns."""
     names = [column.name for column in draft.columns]
     for parts in draft.key_columns:
         for position, (column, token) in enumerate(parts):
-            with reader.at(token):
+            with reader.locating(token):
                 require_key_column(column, names, [before for before, _ in parts[:position]])
                 require_order(column, draft.columns[names.index(column)].type)
     for column, token in draft.included:
-        with reader.at(token):
+        with reader.locating(token):
             require_key_column(column, names, ())
     checks = []
     for name, start, end in draft.checks:

@@ -14,16 +14,16 @@ from exdbsql.schema.model.ddl_statements import AlterTrigger, CreateTrigger, Ddl
 from exdbsql.schema.model.expressions import trigger_condition
 from exdbsql.schema.model.routines import RoutineName
 from exdbsql.schema.model.triggers import BUILT_IN_TRIGGER_FUNCTIONS, EVENTS, Event, Firing, Timing, Trigger
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
-def read_trigger_statement(reader: TokenReader) -> DdlStatement | None:
+def read_trigger_statement(reader: UtilityReader) -> DdlStatement | None:
     """The next statement if it is one of this module's. Otherwise nothing is consumed."""
     for modifiers in ((), ("or", "replace"), ("constraint",)):
         if reader.accept("create", *modifiers, "trigger"):
             return CreateTrigger(_read_trigger(reader, is_constraint="constraint" in modifiers), "or" in modifiers)
     if reader.next_is("create", "or", "replace", "constraint", "trigger"):
-        raise reader.not_supported("CREATE OR REPLACE CONSTRAINT TRIGGER")
+        raise reader.unsupported("CREATE OR REPLACE CONSTRAINT TRIGGER")
     if reader.accept("drop", "trigger"):
         if_exists, (name, relation) = read_if_exists(reader), read_trigger_name(reader)
         reader.accept_one_of("cascade", "restrict")
@@ -31,20 +31,20 @@ def read_trigger_statement(reader: TokenReader) -> DdlStatement | None:
     if reader.accept("alter", "trigger"):
         name, relation = read_trigger_name(reader)
         if reader.next_is("depends") or reader.next_is("no", "depends"):
-            raise reader.not_supported("DEPENDS ON EXTENSION")
+            raise reader.unsupported("DEPENDS ON EXTENSION")
         reader.expect("rename", "to")
         return AlterTrigger(name, relation, reader.name("a new name"))
     return None
 
 
-def read_trigger_name(reader: TokenReader) -> tuple[str, str]:
+def read_trigger_name(reader: UtilityReader) -> tuple[str, str]:
     """Consume ``name ON relation``."""
     name = reader.name("a trigger name")
     reader.expect("on")
     return name, read_relation_name(reader)
 
 
-def read_firing(reader: TokenReader) -> SetFiring | None:
+def read_firing(reader: UtilityReader) -> SetFiring | None:
     """Consume ENABLE TRIGGER or DISABLE TRIGGER of ALTER TABLE, if it comes next."""
     forms: dict[Firing, tuple[str, ...]] = {
         "origin": ("enable",),
@@ -54,23 +54,23 @@ def read_firing(reader: TokenReader) -> SetFiring | None:
     }
     for firing, words in forms.items():
         if reader.accept(*words, "trigger"):
-            group = reader.accept_one_of("all", "user") if len(words) == 1 else None
+            group = reader.accept_token("all", "user") if len(words) == 1 else None
             name = None if group else reader.name("a trigger name")
             return SetFiring(firing, name, includes_keys=group is not None and group.is_word("all"))
     return None
 
 
-def _read_trigger(reader: TokenReader, *, is_constraint: bool) -> Trigger:
+def _read_trigger(reader: UtilityReader, *, is_constraint: bool) -> Trigger:
     name = reader.name("a trigger name")
     timings = ("after",) if is_constraint else ("before", "after", "instead of")
     timing = next((one for one in timings if reader.accept(*one.split())), None)
     if timing is None:
-        raise reader.syntax_error(expected=" or ".join(timings).upper())
+        raise reader.error(expected=" or ".join(timings).upper())
     events, columns = _read_events(reader)
     reader.expect("on")
     relation = read_relation_name(reader)
     if is_constraint and reader.next_is("from"):
-        raise reader.not_supported("FROM in a constraint trigger")
+        raise reader.unsupported("FROM in a constraint trigger")
     timing_of_check = read_timing(reader) if is_constraint else (False, False)
     tables = _read_transition_tables(reader) if not is_constraint and reader.accept("referencing") else {}
     for_each_row = _read_level(reader, is_constraint=is_constraint)
@@ -80,7 +80,7 @@ def _read_trigger(reader: TokenReader, *, is_constraint: bool) -> Trigger:
         with within(reader, start):
             condition = trigger_condition(reader.slice(start, end))
     if not (reader.accept("execute", "function") or reader.accept("execute", "procedure")):
-        raise reader.syntax_error(expected="EXECUTE FUNCTION")
+        raise reader.error(expected="EXECUTE FUNCTION")
     written = read_function_parts(reader)
     *schema, function = written[0]
     if function not in BUILT_IN_TRIGGER_FUNCTIONS or schema not in ([], ["pg_catalog"]):
@@ -91,24 +91,24 @@ def _read_trigger(reader: TokenReader, *, is_constraint: bool) -> Trigger:
     )
 
 
-def _read_events(reader: TokenReader) -> tuple[tuple[Event, ...], tuple[str, ...]]:
+def _read_events(reader: UtilityReader) -> tuple[tuple[Event, ...], tuple[str, ...]]:
     events: list[str] = []
     columns: list[str] = []
     while not events or reader.accept("or"):
-        event = reader.accept_one_of("insert", "update", "delete", "truncate")
+        event = reader.accept_token("insert", "update", "delete", "truncate")
         if event is None:
-            raise reader.syntax_error(expected="INSERT, UPDATE, DELETE or TRUNCATE")
+            raise reader.error(expected="INSERT, UPDATE, DELETE or TRUNCATE")
         if event.value.upper() in events:
             message = f'duplicate trigger events specified at or near "{reader.text[event.start : event.end]}"'
             raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, position=event.start, statement=reader.text)
         events.append(event.value.upper())
         if event.is_word("update") and reader.accept("of"):
-            while not columns or reader.accept_symbol(","):
+            while not columns or reader.accept(","):
                 columns.append(reader.name("a column"))
     return tuple(one for one in EVENTS if one in events), tuple(columns)
 
 
-def _read_transition_tables(reader: TokenReader) -> dict[str, str]:
+def _read_transition_tables(reader: UtilityReader) -> dict[str, str]:
     tables: dict[str, str] = {}
     while side := reader.accept_one_of("old", "new"):
         if reader.next_is("row"):
@@ -116,16 +116,16 @@ def _read_transition_tables(reader: TokenReader) -> dict[str, str]:
             raise NotSupportedError("ROW variable naming in the REFERENCING clause is not supported", hint=hint)
         reader.expect("table")
         reader.accept("as")
-        if side.value in tables:
-            message = f"{side.value.upper()} TABLE cannot be specified multiple times"
+        if side in tables:
+            message = f"{side.upper()} TABLE cannot be specified multiple times"
             raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
-        tables[side.value] = reader.name("a table name")
+        tables[side] = reader.name("a table name")
     if not tables:
-        raise reader.syntax_error(expected="OLD or NEW")
+        raise reader.error(expected="OLD or NEW")
     return tables
 
 
-def _read_level(reader: TokenReader, *, is_constraint: bool) -> bool:
+def _read_level(reader: UtilityReader, *, is_constraint: bool) -> bool:
     if is_constraint:
         reader.expect("for", "each", "row")
         return True
@@ -133,18 +133,18 @@ def _read_level(reader: TokenReader, *, is_constraint: bool) -> bool:
         return False
     reader.accept("each")
     if (level := reader.accept_one_of("row", "statement")) is None:
-        raise reader.syntax_error(expected="ROW or STATEMENT")
-    return level.is_word("row")
+        raise reader.error(expected="ROW or STATEMENT")
+    return level == "row"
 
 
-def _read_arguments(reader: TokenReader) -> tuple[str, ...]:
-    reader.expect_symbol("(")
+def _read_arguments(reader: UtilityReader) -> tuple[str, ...]:
+    reader.expect("(")
     arguments: list[str] = []
-    while reader.accept_symbol(",") if arguments else not reader.next_is_symbol(")"):
-        if (token := reader.peek()) is None or token.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER):
-            raise reader.syntax_error(expected="a constant")
+    while reader.accept(",") if arguments else not reader.next_is(")"):
+        if (token := reader.token()) is None or token.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER):
+            raise reader.error(expected="a constant")
         is_integer = token.kind is TokenKind.NUMBER and token.value.isdecimal()
         arguments.append((token.value.lstrip("0") or "0") if is_integer else token.value)
         reader.take()
-    reader.expect_symbol(")")
+    reader.expect(")")
     return tuple(arguments)

@@ -24,41 +24,40 @@ from exdbsql.schema.types.enum_types import check_labels
 from exdbsql.schema.types.nested_types import attribute
 from exdbsql.schema.types.pseudo_types import is_pseudo, read_routine_type
 from exdbsql.schema.types.sql_types import TEXT, enum_type
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _VERBS: Final = ("add", "drop", "alter")
 
 
-def read_create_type(reader: TokenReader) -> CreateType:
+def read_create_type(reader: UtilityReader) -> CreateType:
     """What follows CREATE TYPE. Raises ProgrammingError 42710, 42602, 23505 with the place of a wrong name or label."""
-    token = reader.peek()
+    token = reader.token()
     name = read_relation_name(reader)
-    with reader.at(token):
+    with reader.locating(token):
         require_new_type(name)
-    following = reader.peek(1)
-    if following is not None and following.is_symbol("(") and reader.accept("as"):
+    if reader.peek() == "(" and reader.accept("as"):
         return CreateType(composite_type(name, _read_attributes(reader)))
     if reader.accept("as", "range"):
         return CreateType(read_range(reader, name))
     if not reader.next_is("as", "enum"):
-        raise reader.not_supported("a type other than an enum, a range or a composite type")
+        raise reader.unsupported("a type other than an enum, a range or a composite type")
     reader.accept("as", "enum")
-    reader.expect_symbol("(")
+    reader.expect("(")
     labels: list[str] = []
-    while not (not labels and reader.accept_symbol(")")):
-        label = reader.peek()
+    while not (not labels and reader.accept(")")):
+        label = reader.token()
         if label is None or label.kind is not TokenKind.STRING:
-            raise reader.syntax_error(expected="a label in single quotes")
-        with reader.at(label):
+            raise reader.error(expected="a label in single quotes")
+        with reader.locating(label):
             check_labels([*labels, reader.take().value])
         labels.append(label.value)
-        if not reader.accept_symbol(","):
-            reader.expect_symbol(")")
+        if not reader.accept(","):
+            reader.expect(")")
             break
     return CreateType(enum_type(name, labels))
 
 
-def read_alter_type(reader: TokenReader) -> AlterType:
+def read_alter_type(reader: UtilityReader) -> AlterType:
     """What follows ALTER TYPE."""
     name = read_relation_name(reader)
     if reader.accept("add", "value"):
@@ -66,7 +65,7 @@ def read_alter_type(reader: TokenReader) -> AlterType:
         label = _read_label(reader)
         side = reader.accept_one_of("before", "after")
         neighbour = None if side is None else _read_label(reader)
-        return AlterType(name, AddLabel(label, if_not_exists, neighbour, side is not None and side.value == "before"))
+        return AlterType(name, AddLabel(label, if_not_exists, neighbour, side == "before"))
     if reader.accept("rename", "value"):
         label = _read_label(reader)
         reader.expect("to")
@@ -80,61 +79,59 @@ def read_alter_type(reader: TokenReader) -> AlterType:
         reader.accept_one_of("cascade", "restrict")
         return AlterType(name, ChangeAttributes((change,)))
     if any(reader.next_is(verb, "attribute") for verb in _VERBS):
-        changes = [_read_change(reader)]
-        while reader.accept_symbol(","):
-            changes.append(_read_change(reader))
+        changes = reader.list_of(_read_change)
         return AlterType(name, ChangeAttributes(tuple(changes)))
-    token = reader.peek()
+    token = reader.token()
     if token is None:
-        raise reader.syntax_error(expected="ADD, DROP, ALTER or RENAME")
-    raise reader.not_supported(f"ALTER TYPE ... {token.value.upper()}")
+        raise reader.error(expected="ADD, DROP, ALTER or RENAME")
+    raise reader.unsupported(f"ALTER TYPE ... {token.value.upper()}")
 
 
-def _read_attributes(reader: TokenReader) -> list[Attribute]:
-    reader.expect_symbol("(")
+def _read_attributes(reader: UtilityReader) -> list[Attribute]:
+    reader.expect("(")
     found: dict[str, Attribute] = {}
-    while not reader.accept_symbol(")"):
+    while not reader.accept(")"):
         if found:
-            reader.expect_symbol(",")
-        token, name = reader.peek(), reader.name("an attribute name")
+            reader.expect(",")
+        token, name = reader.token(), reader.name("an attribute name")
         if name in found:
-            with reader.at(token):
+            with reader.locating(token):
                 raise ProgrammingError(f'column "{name}" specified more than once', sqlstate=DUPLICATE_COLUMN)
         found[name] = _read_attribute(reader, name)
     return list(found.values())
 
 
-def _read_attribute(reader: TokenReader, name: str) -> Attribute:
-    token, declared = reader.peek(), read_routine_type(reader)
+def _read_attribute(reader: UtilityReader, name: str) -> Attribute:
+    token, declared = reader.token(), read_routine_type(reader)
     if is_pseudo(declared):
-        with reader.at(token):
+        with reader.locating(token):
             message = f'column "{name}" has pseudo-type {declared}'
             raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
-    made, token = attribute(name, declared), reader.peek()
+    made, token = attribute(name, declared), reader.token()
     collation = read_collation(reader, made.type) or (made.domain.collation if made.domain else None)
     if collation not in (None, *CODE_POINT_COLLATIONS):
-        raise reader.not_supported(f'COLLATE "{collation}" in a composite type', at=token)
+        raise reader.unsupported(f'COLLATE "{collation}" in a composite type', at=token)
     return made._replace(collation=collation)
 
 
-def _read_change(reader: TokenReader) -> AttributeChange:
+def _read_change(reader: UtilityReader) -> AttributeChange:
     """CASCADE and RESTRICT only concern typed tables, which do not exist."""
     verb = reader.accept_one_of(*_VERBS)
     if verb is None:
-        raise reader.syntax_error(expected="ADD, DROP or ALTER")
+        raise reader.error(expected="ADD, DROP or ALTER")
     reader.expect("attribute")
-    if_exists = verb.is_word("drop") and read_if_exists(reader)
+    if_exists = verb == "drop" and read_if_exists(reader)
     name = reader.name("an attribute name")
-    if verb.is_word("alter"):
+    if verb == "alter":
         reader.accept("set", "data")
         reader.expect("type")
-    new = None if verb.is_word("drop") else _read_attribute(reader, name)
+    new = None if verb == "drop" else _read_attribute(reader, name)
     reader.accept_one_of("cascade", "restrict")
-    return AttributeChange(verb.value, name, new, if_exists)
+    return AttributeChange(verb, name, new, if_exists)
 
 
-def _read_label(reader: TokenReader) -> str:
-    token = reader.peek()
+def _read_label(reader: UtilityReader) -> str:
+    token = reader.token()
     if token is None or token.kind is not TokenKind.STRING:
-        raise reader.syntax_error(expected="a label in single quotes")
+        raise reader.error(expected="a label in single quotes")
     return reader.take().value

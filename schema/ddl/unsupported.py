@@ -5,7 +5,7 @@ from typing import Final
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _SUPPORTED: Final = (
     *("table", "index", "view", "sequence", "type", "temporary", "schema", "database"),
@@ -19,13 +19,13 @@ _OTHERS: Final = (
 )  # fmt: skip
 
 
-def unsupported_object(reader: TokenReader, command: str, at: Token | None) -> NotSupportedError:
+def unsupported_object(reader: UtilityReader, command: str, at: Token | None) -> NotSupportedError:
     """The error for `command`, such as CREATE, followed by the kind of object that comes next."""
     while reader.accept_one_of("or", "replace", "trusted", "procedural"):
         pass
     kind = next((kind for kind in _OTHERS if reader.next_is(*kind.split())), "")
     hint = None
-    if not kind and (token := reader.peek()) is not None:
+    if not kind and (token := reader.token()) is not None:
         kind = token.value.lower()
         hint = None if kind in _SUPPORTED else did_you_mean(kind, _SUPPORTED)
-    return reader.not_supported(f"{command} {kind}".strip().upper(), at=at, hint=hint)
+    return reader.unsupported(f"{command} {kind}".strip().upper(), at=at, hint=hint)

@@ -20,8 +20,9 @@ from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.queries import canonical_query
 from exdbsql.schema.model.table import View
 from exdbsql.schema.model.table_rules import require_new_column
+from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.sql_types import BOOLEAN
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _CHECK_OPTIONS: Final = {
     ("with", "check", "option"): "cascaded",
@@ -30,29 +31,27 @@ _CHECK_OPTIONS: Final = {
 }
 
 
-def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: bool, is_recursive: bool) -> CreateView:
+def read_create_view(reader: UtilityReader, *, or_replace: bool, is_temporary: bool, is_recursive: bool) -> CreateView:
     """What follows CREATE [OR REPLACE] [TEMPORARY] [RECURSIVE] VIEW."""
     name = read_relation_name(reader)
     columns: list[str] = []
-    following = reader.peek()
+    following = reader.token()
     if following is not None and following.is_symbol("("):
         for column, token in read_column_names(reader):
-            with reader.at(token):
+            with reader.locating(token):
                 require_new_column(column, columns)
             columns.append(column)
     elif is_recursive:
-        raise reader.syntax_error(expected="a list of columns")
+        raise reader.error(expected="a list of columns")
     options, check_option = _read_options(reader) if reader.accept("with") else ({}, None)
     reader.expect("as")
-    if not any(reader.next_is(word) for word in ("select", "with", "values", "table")) and not reader.next_is_symbol(
-        "("
-    ):
-        raise reader.syntax_error(expected="a query")
-    start = reader.offset
-    while reader.peek() is not None and not any(reader.next_is(*words) for words in _CHECK_OPTIONS):
+    if not any(reader.next_is(word) for word in ("select", "with", "values", "table")) and not reader.next_is("("):
+        raise reader.error(expected="a query")
+    start = reader.start
+    while reader.key != END and not any(reader.next_is(*words) for words in _CHECK_OPTIONS):
         reader.take()
     with within(reader, start):
-        query = canonical_query(reader.slice(start, reader.previous_end()))
+        query = canonical_query(reader.slice(start, reader.end))
     if clause := next((option for words, option in _CHECK_OPTIONS.items() if reader.accept(*words)), None):
         if check_option:
             raise _invalid('parameter "check_option" specified more than once')
@@ -68,16 +67,16 @@ def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: boo
     )
 
 
-def read_option_change(reader: TokenReader, name: str, if_exists: bool, *, resets: bool) -> SetViewOptions:
+def read_option_change(reader: UtilityReader, name: str, if_exists: bool, *, resets: bool) -> SetViewOptions:
     """What follows ALTER VIEW name SET or RESET."""
     options, check_option = _read_options(reader, resets=resets)
     return SetViewOptions(name, options, if_exists, check_option=check_option)
 
 
-def read_default_changes(reader: TokenReader, name: str, if_exists: bool) -> SetViewOptions:
+def read_default_changes(reader: UtilityReader, name: str, if_exists: bool) -> SetViewOptions:
     """The list of ALTER COLUMN actions after ALTER VIEW name."""
     defaults: list[tuple[str, str | None]] = []
-    while not defaults or reader.accept_symbol(","):
+    while not defaults or reader.accept(","):
         reader.expect("alter")
         reader.accept("column")
         column, text = reader.name("a column name"), None
@@ -90,7 +89,7 @@ def read_default_changes(reader: TokenReader, name: str, if_exists: bool) -> Set
     return SetViewOptions(name, {}, if_exists, defaults=tuple(defaults))
 
 
-def _read_options(reader: TokenReader, *, resets: bool = False) -> tuple[dict[str, bool], str | None]:
+def _read_options(reader: UtilityReader, *, resets: bool = False) -> tuple[dict[str, bool], str | None]:
     """Consume a list of parameters. Return the security options among them, and the check option."""
     given = read_parameters(reader, further=("check_option",))
     options = {name: BOOLEAN.parse(value) and not resets for name, value in given.items() if name in VIEW_OPTIONS}

@@ -103,8 +103,7 @@ def read_whole(reader: Reader, read: Callable[[Reader], T]) -> T:
     tree = read(reader)
     if reader.key == ";":
         raise syntax_error(reader.text, reader.start, "more than one statement", "execute each statement separately")
-    if reader.key != END:
-        raise reader.error()
+    reader.expect_end()
     return tree
 
 

@@ -1,9 +1,9 @@
-"""The cursor that the readers of this package share, with the placeholders that it has passed."""
+"""The token reader of all SQL and PL/pgSQL parsers, with the placeholders that it has passed."""
 
 import re
 from collections.abc import Callable
 from dataclasses import field
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal, Self, TypeVar
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import NOT_A_NAME
@@ -26,6 +26,7 @@ _KEYS: Final = {
     TokenKind.QUOTED_NAME: QUOTED,
     TokenKind.NUMBER: NUMBER,
     TokenKind.PARAMETER: PARAMETER,
+    TokenKind.UNFINISHED: "<unfinished>",
 }
 _WORD: Final = TokenKind.WORD
 _SYMBOL: Final = TokenKind.SYMBOL
@@ -68,14 +69,16 @@ class Reader:
 
     __slots__ = ("at", "distances", "key", "keys", "only_numbered", "placeholders", "start", "text", "tokens")
 
-    def __init__(self, text: str, tokens: list[Token] | None = None) -> None:
+    def __init__(self, text: str, tokens: list[Token] | None = None, end: int | None = None) -> None:
+        """`end` is the offset of `END`. By default, the statement ends before its trailing semicolons."""
         tokens = tokenize(text) if tokens is None else tokens
-        while tokens and tokens[-1].is_symbol(";"):
-            tokens.pop()
+        if end is None:
+            while tokens and tokens[-1].is_symbol(";"):
+                tokens.pop()
+            end = tokens[-1].end if tokens else 0
         self.text = text
         self.keys = [t.value if t.kind is _WORD or t.kind is _SYMBOL else _KEYS[t.kind] for t in tokens]
         self.keys += [END] * _LOOKAHEAD
-        end = tokens[-1].end if tokens else 0
         self.tokens = tokens + [Token(_SYMBOL, END, end, end)] * _LOOKAHEAD
         self.placeholders = Placeholders()
         self.only_numbered = False
@@ -92,6 +95,15 @@ class Reader:
         """The key of a token after the next one."""
         return self.keys[self.at + ahead]
 
+    def token(self, ahead: int = 0) -> Token | None:
+        """The next or a later token, or None after the last one."""
+        at = self.at + ahead
+        return self.tokens[at] if at < len(self.tokens) - _LOOKAHEAD else None
+
+    def next_is(self, *keys: str) -> bool:
+        """Whether these keys come next, in this order."""
+        return tuple(self.keys[self.at : self.at + len(keys)]) == keys
+
     def move_to(self, at: int) -> None:
         """Make the token with this index the next one."""
         self.at = at
@@ -106,7 +118,7 @@ class Reader:
 
     def accept(self, key: str, *more: str) -> bool:
         """Consume these keys if they come next."""
-        if self.key != key or (more and tuple(self.keys[self.at + 1 : self.at + 1 + len(more)]) != more):
+        if self.key != key or (more and not self.next_is(key, *more)):
             return False
         self.move_to(self.at + 1 + len(more))
         return True
@@ -114,6 +126,10 @@ class Reader:
     def accept_one_of(self, *keys: str) -> str | None:
         """Consume and return the next key if it is one of these."""
         return self.take().value if self.key in keys else None
+
+    def accept_token(self, *keys: str) -> Token | None:
+        """Like `accept_one_of`, but return the token."""
+        return self.take() if self.key in keys else None
 
     def accept_colon(self) -> bool:
         """Consume a colon, even if the lexer has taken it and the next word for a placeholder."""
@@ -137,6 +153,11 @@ class Reader:
         if self.key not in keys:
             raise self.error(expected=" or ".join(keys).upper())
         return self.take().value
+
+    def expect_end(self) -> None:
+        """Raise a syntax error unless the statement ends here."""
+        if self.key != END:
+            raise self.error()
 
     def is_adjacent(self) -> bool:
         """Whether the next token touches the one before it."""
@@ -171,7 +192,7 @@ class Reader:
             parts.append(self.label())
         return tuple(parts)
 
-    def list_of(self, read: Callable[["Reader"], T]) -> list[T]:
+    def list_of(self, read: Callable[[Self], T]) -> list[T]:
         """Consume one or more items that commas separate."""
         items = [read(self)]
         while self.key == ",":
@@ -179,7 +200,7 @@ class Reader:
             items.append(read(self))
         return items
 
-    def in_parentheses(self, read: Callable[["Reader"], T]) -> list[T]:
+    def in_parentheses(self, read: Callable[[Self], T]) -> list[T]:
         """Consume a list in parentheses."""
         self.expect("(")
         items = self.list_of(read)
@@ -214,10 +235,9 @@ class Reader:
         """A syntax error at the next token."""
         token = self.tokens[self.at]
         near = "at end of input" if self.key == END else f'at or near "{self.text[token.start : token.end][:60]}"'
-        hint = hint or self._hint() or (expected and f"expected {expected} here")
-        return syntax_error(self.text, token.start, f"syntax error {near}", hint)
+        return syntax_error(self.text, token.start, f"syntax error {near}", hint or self._hint(expected))
 
-    def _hint(self) -> str | None:
+    def _hint(self, expected: str | None) -> str | None:
         previous = self.keys[self.at - 1]
         if found := _FORMAT_PLACEHOLDER.match(self.text, self.start):
             return f"write the placeholder as {f':{found[1]}' if found[1] else '?'} instead of {found[0]}"
@@ -231,8 +251,9 @@ class Reader:
             return "remove the comma before it"
         if self.key == ")" and self.keys.count(")") > self.keys.count("("):
             return 'there is no matching "("'
-        return keyword_hint(self.text, self.tokens, self.at)
+        return keyword_hint(self.text, self.tokens, self.at) or (expected and f"expected {expected} here")
 
-    def unsupported(self, what: str) -> NotSupportedError:
-        """The error for a valid construct that exdbsql lacks, at the next token."""
-        return NotSupportedError(f"{what} is not supported", position=self.start, statement=self.text)
+    def unsupported(self, what: str, *, at: Token | None = None, hint: str | None = None) -> NotSupportedError:
+        """The error for a valid construct that exdbsql lacks, by default at the next token."""
+        position = at.start if at else self.start
+        return NotSupportedError(f"{what} is not supported", hint=hint, position=position, statement=self.text)

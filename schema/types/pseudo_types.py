@@ -11,8 +11,8 @@ from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.range_types import RangeType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import RECORD, SqlType
-from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import read_declared_type
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 VOID: Final = SqlType("void")
 """Its only value is the empty string."""
@@ -43,14 +43,14 @@ def is_pseudo(t: SqlType) -> bool:
     return not is_own and TYPES.by_name[element.name].is_pseudo
 
 
-def read_routine_type(reader: TokenReader) -> SqlType:
+def read_routine_type(reader: UtilityReader) -> SqlType:
     """Like `read_declared_type`, but the name may also be that of a pseudo-type. Modifiers are kept."""
     return read_declared_type(reader, _PSEUDO_TYPES)
 
 
 def parse_routine_type(text: str, types: Mapping[str, SqlType]) -> SqlType:
     """Parse a routine's type. `types` is `Names.types`. A domain is not replaced by its base type."""
-    reader = TokenReader(text, tokenize(text), types=types)
+    reader = UtilityReader(text, tokenize(text), types=types)
     found = read_routine_type(reader)
     reader.expect_end()
     return found.unconstrained

@@ -24,7 +24,7 @@ from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType, array_of
 from exdbsql.schema.types.standard_domains import standard_domain
 from exdbsql.schema.types.text_types import MAX_LENGTH
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 from exdbsql.schema.values.interval_fields import FIELDS
 
 _NUMERIC: Final = ("numeric", "decimal", "dec")
@@ -137,23 +137,23 @@ def parse_type(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> SqlType:
 
 def parse_declared_type(text: str, types: Mapping[str, SqlType]) -> SqlType:
     """Like `parse_type`, but a domain is not replaced by its base type."""
-    reader = TokenReader(text, tokenize(text), types=types)
+    reader = UtilityReader(text, tokenize(text), types=types)
     found = read_declared_type(reader)
     reader.expect_end()
     return found
 
 
-def read_type(reader: TokenReader) -> SqlType:
+def read_type(reader: UtilityReader) -> SqlType:
     """The type whose name comes next, consumed; raises what `parse_type` raises, with the position."""
     return base_and_domain(read_declared_type(reader))[0]
 
 
-def read_declared_type(reader: TokenReader, further: Mapping[str, SqlType] = _NO_TYPES) -> SqlType:
+def read_declared_type(reader: UtilityReader, further: Mapping[str, SqlType] = _NO_TYPES) -> SqlType:
     """Like `read_type`, but a domain is not replaced by its base type. `further` has more built-in types."""
     _read_database(reader)
-    token = reader.peek()
+    token = reader.token()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
-        raise reader.syntax_error(expected="a type")
+        raise reader.error(expected="a type")
     found = (
         read_folder_type(reader)
         or read_standard_domain(reader)
@@ -162,17 +162,17 @@ def read_declared_type(reader: TokenReader, further: Mapping[str, SqlType] = _NO
     )
     if found is None:
         if (folder := unreserved_folder((parts := _next_name(reader))[-1])) is not None:
-            with reader.at(token):
+            with reader.locating(token):
                 raise invisible_type(parts, folder)
         _read_schema(reader, token)
-        with reader.at(reader.peek() or token):
+        with reader.locating(reader.token() or token):
             name = reader.take()
             found = further.get(name.value) or read_plain_type(reader, name)
     return _array_type(reader, token, found) if read_array_suffix(reader) else found
 
 
-def _array_type(reader: TokenReader, token: Token, found: SqlType) -> SqlType:
-    with reader.at(token):
+def _array_type(reader: UtilityReader, token: Token, found: SqlType) -> SqlType:
+    with reader.locating(token):
         return array_of(found)
 
 
@@ -184,9 +184,9 @@ def user_array_element(parts: Sequence[str], types: Mapping[str, SqlType]) -> Sq
     return None if SEPARATOR.join((*schema, name)) in types else types.get(SEPARATOR.join((*schema, name[1:])))
 
 
-def read_user_array(reader: TokenReader) -> SqlType | None:
+def read_user_array(reader: UtilityReader) -> SqlType | None:
     """Consume the name that ``pg_type`` has for the array of a user-defined type, if one comes next."""
-    parts, start = _next_name(reader), reader.offset
+    parts, start = _next_name(reader), reader.start
     if (element := user_array_element(parts, reader.types)) is None:
         return None
     *_, name = (reader.take() for _ in range(2 * len(parts) - 1))
@@ -194,7 +194,7 @@ def read_user_array(reader: TokenReader) -> SqlType | None:
     return _array_type(reader, name, element)
 
 
-def read_standard_domain(reader: TokenReader) -> SqlType | None:
+def read_standard_domain(reader: UtilityReader) -> SqlType | None:
     """Consume the name of a domain of ``information_schema``, if one comes next."""
     found = standard_domain(parts := _next_name(reader))
     for _ in range(2 * len(parts) - 1 if found else 0):
@@ -202,35 +202,35 @@ def read_standard_domain(reader: TokenReader) -> SqlType | None:
     return found
 
 
-def _next_name(reader: TokenReader) -> tuple[str, ...]:
-    first, dot, last = map(reader.peek, range(3))
+def _next_name(reader: UtilityReader) -> tuple[str, ...]:
+    first, dot, last = map(reader.token, range(3))
     is_qualified = dot is not None and dot.is_symbol(".")
     return tuple(token.value for token in (first, last)[: 1 + is_qualified] if token is not None)
 
 
-def read_folder_type(reader: TokenReader) -> SqlType | None:
+def read_folder_type(reader: UtilityReader) -> SqlType | None:
     """Consume the type of an `unreserved_folder` with its modifiers, if one comes next."""
-    parts, start = _next_name(reader), reader.offset
+    parts, start = _next_name(reader), reader.start
     if not names_folder_type(parts, reader.types):
         return None
     *_, name = (reader.take() for _ in range(2 * len(parts) - 1))
     if parts[0] != "pg_catalog":
         reader.replacements[start, name.end] = f" pg_catalog.{quote_name(name.value)}"
-    with reader.at(name):
+    with reader.locating(name):
         return read_plain_type(reader, name)
 
 
-def _read_database(reader: TokenReader) -> None:
+def _read_database(reader: UtilityReader) -> None:
     """Consume the first part of ``database.schema.type``."""
-    if all(dot and dot.is_symbol(".") for dot in map(reader.peek, (1, 3))) and isinstance(reader.types, TypeScope):
+    if all(dot and dot.is_symbol(".") for dot in map(reader.token, (1, 3))) and isinstance(reader.types, TypeScope):
         name, dot = reader.take(), reader.take()
         reader.types.require_database(name.value)
         reader.replacements[name.start, dot.end] = " "
 
 
-def _read_schema(reader: TokenReader, token: Token) -> str | None:
+def _read_schema(reader: UtilityReader, token: Token) -> str | None:
     """Consumes ``pg_catalog.`` or ``public.``, and gives it."""
-    dot = reader.peek(1)
+    dot = reader.token(1)
     if dot is None or not dot.is_symbol(".") or token.value not in ("pg_catalog", "public"):
         return None
     reader.take()
@@ -238,14 +238,14 @@ def _read_schema(reader: TokenReader, token: Token) -> str | None:
     return token.value
 
 
-def read_array_suffix(reader: TokenReader) -> bool:
+def read_array_suffix(reader: UtilityReader) -> bool:
     """Consumes ``[]``, ``[3]``, ``[][]``, ``ARRAY``, ``ARRAY[3]``; PostgreSQL ignores the numbers too."""
     found = reader.accept("array")
-    while reader.accept_symbol("["):
+    while reader.accept("["):
         found = True
-        if not reader.accept_symbol("]"):
+        if not reader.accept("]"):
             reader.integer("a size or a closing bracket")
-            reader.expect_symbol("]")
+            reader.expect("]")
     return found
 
 
@@ -255,7 +255,7 @@ def _plain(name: str) -> SqlType:
 
 
 @overridable
-def read_plain_type(reader: TokenReader, token: Token) -> SqlType:
+def read_plain_type(reader: UtilityReader, token: Token) -> SqlType:
     name = token.value
     if name in TYPES.by_spelling:
         return _registered(reader, token)
@@ -283,11 +283,11 @@ def read_plain_type(reader: TokenReader, token: Token) -> SqlType:
     raise _unknown(reader, token)
 
 
-def _registered(reader: TokenReader, token: Token) -> SqlType:
+def _registered(reader: UtilityReader, token: Token) -> SqlType:
     definition = TYPES.by_spelling[token.value]
-    if definition.layout[0] == "D" and definition.binary is not None and reader.accept_symbol("("):
+    if definition.layout[0] == "D" and definition.binary is not None and reader.accept("("):
         precision = _seconds_precision(reader, token.value)
-        reader.expect_symbol(")")
+        reader.expect(")")
         return SqlType(definition.name, precision=precision)
     if definition.modifier is None:
         return _plain(definition.name)
@@ -295,37 +295,37 @@ def _registered(reader: TokenReader, token: Token) -> SqlType:
         definition = varying
     assert definition.modifier is not None
     length = definition.modifier.default if token.kind is TokenKind.WORD else None
-    if reader.accept_symbol("("):
+    if reader.accept("("):
         length = _bounded(reader, f"length for type {definition.short_name}", 1, definition.modifier.maximum)
-        reader.expect_symbol(")")
+        reader.expect(")")
     return SqlType(definition.name, length=length)
 
 
-def _numeric(reader: TokenReader) -> SqlType:
-    if not reader.accept_symbol("("):
+def _numeric(reader: UtilityReader) -> SqlType:
+    if not reader.accept("("):
         return t.NUMERIC
     precision = _bounded(reader, "numeric precision", 1, NUMERIC_MAX_PRECISION)
-    scale = _bounded(reader, "numeric scale", -NUMERIC_MAX_SCALE, NUMERIC_MAX_SCALE) if reader.accept_symbol(",") else 0
-    reader.expect_symbol(")")
+    scale = _bounded(reader, "numeric scale", -NUMERIC_MAX_SCALE, NUMERIC_MAX_SCALE) if reader.accept(",") else 0
+    reader.expect(")")
     return t.numeric(precision, scale)
 
 
-def _text_with_length(reader: TokenReader, name: str) -> SqlType:
+def _text_with_length(reader: UtilityReader, name: str) -> SqlType:
     varying = name == "varchar" or (name in ("character", "char") and reader.accept("varying"))
-    if reader.accept_symbol("("):
+    if reader.accept("("):
         length = _bounded(reader, "length for type " + ("varchar" if varying else "char"), 1, MAX_LENGTH)
-        reader.expect_symbol(")")
+        reader.expect(")")
         return t.varchar(length) if varying else t.char(length)
     if name == "bpchar":
         return SqlType("character", trimmed=True)
     return t.VARCHAR if varying else t.char(1)
 
 
-def _temporal(reader: TokenReader, name: str) -> SqlType:
+def _temporal(reader: UtilityReader, name: str) -> SqlType:
     precision = None
-    if reader.accept_symbol("("):
+    if reader.accept("("):
         precision = _seconds_precision(reader, name)
-        reader.expect_symbol(")")
+        reader.expect(")")
     zoned = name == "timestamptz"
     if not zoned and reader.accept("with", "time", "zone"):
         zoned = True
@@ -336,67 +336,67 @@ def _temporal(reader: TokenReader, name: str) -> SqlType:
     return SqlType(f"timestamp {'with' if zoned else 'without'} time zone", precision=precision)
 
 
-def _seconds_precision(reader: TokenReader, name: str) -> int:
+def _seconds_precision(reader: UtilityReader, name: str) -> int:
     """As in PostgreSQL, a precision above 6 means 6."""
     precision = _bounded(reader, f"{name} precision", 0, 2**31 - 1)
     return min(precision, 6)
 
 
-def _interval(reader: TokenReader) -> SqlType:
-    start = reader.peek()
+def _interval(reader: UtilityReader) -> SqlType:
+    start = reader.token()
     fields = _interval_fields(reader)
-    with reader.at(start):
+    with reader.locating(start):
         if fields is not None and fields not in FIELDS:
             message = f"invalid interval qualifier {fields.upper()}"
             raise ProgrammingError(
                 message, sqlstate=sqlstate.SYNTAX_ERROR, hint=f"Valid qualifiers are {', '.join(sorted(FIELDS))}."
             )
     precision = None
-    if (fields is None or fields.endswith("second")) and reader.accept_symbol("("):
+    if (fields is None or fields.endswith("second")) and reader.accept("("):
         precision = _seconds_precision(reader, "interval")
-        reader.expect_symbol(")")
+        reader.expect(")")
     return SqlType("interval", precision=precision, fields=fields)
 
 
-def _interval_fields(reader: TokenReader) -> str | None:
+def _interval_fields(reader: UtilityReader) -> str | None:
     """Consumes ``DAY``, ``DAY TO SECOND``."""
     first = reader.accept_one_of(*_INTERVAL_UNITS)
     if first is None or not reader.accept("to"):
-        return first and first.value
+        return first and first
     last = reader.accept_one_of(*_INTERVAL_UNITS)
     if last is None:
-        raise reader.syntax_error(expected="an interval field")
-    return f"{first.value} to {last.value}"
+        raise reader.error(expected="an interval field")
+    return f"{first} to {last}"
 
 
-def _float(reader: TokenReader) -> SqlType:
+def _float(reader: UtilityReader) -> SqlType:
     """``float(p)``: p counts bits; up to 24 real, up to 53 double precision."""
-    if not reader.accept_symbol("("):
+    if not reader.accept("("):
         return t.DOUBLE
     bits = _bounded(reader, "precision for type float", 1, 53)
-    reader.expect_symbol(")")
+    reader.expect(")")
     return t.REAL if bits <= 24 else t.DOUBLE
 
 
-def _bounded(reader: TokenReader, what: str, low: int, high: int) -> int:
-    token = reader.peek()
+def _bounded(reader: UtilityReader, what: str, low: int, high: int) -> int:
+    token = reader.token()
     value = reader.integer("a whole number")
     if not low <= value <= high:
-        with reader.at(token):
+        with reader.locating(token):
             message = f"{what} {value} must be between {low} and {high}"
             raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
     return value
 
 
-def _unknown(reader: TokenReader, token: Token) -> Exception:
+def _unknown(reader: UtilityReader, token: Token) -> Exception:
     name = token.value
     if name in _MISSING:
-        return reader.not_supported(f"the type {name}", at=token, hint=_MISSING[name])
-    following = reader.peek()
+        return reader.unsupported(f"the type {name}", at=token, hint=_MISSING[name])
+    following = reader.token()
     if following is not None and following.is_symbol("."):
         name += reader.take().value + reader.take().value
     if name in _MISSING_UNRESERVED:
-        return reader.not_supported(f"the type {name}", at=token)
+        return reader.unsupported(f"the type {name}", at=token)
 
     def hint() -> str | None:
         if name in _ELSEWHERE:

@@ -15,7 +15,7 @@ from exdbsql.schema.syntax.reader import Reader
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types import type_names
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _COLLATIONS: Final = ("C", "POSIX", "ucs_basic", "default")
 _WITH_SECONDS: Final = ("time", "timestamp", "timestamptz", "interval")
@@ -83,8 +83,8 @@ def _unknown_form(node: nodes.Node) -> str | None:
 
 
 @LEVEL_0.replaces(type_names.read_plain_type)
-def _read_plain_type(current: AnyFunction, reader: TokenReader, token: Token) -> Any:
-    opening, precision = reader.peek(), reader.peek(1)
+def _read_plain_type(current: AnyFunction, reader: UtilityReader, token: Token) -> Any:
+    opening, precision = reader.token(), reader.token(1)
     found: SqlType = current(reader, token)
     if token.value in ("inet", "cidr") and found.name == token.value:
         LEVEL_0.refuse(f"the type {found.name}")

@@ -28,7 +28,7 @@ from exdbsql.schema.types import type_names
 from exdbsql.schema.types.nested_types import user_types
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _FORMS: Final = {
     "ONLY with parentheses": r"(alter table (if exists )?|create (unique )?index [^(]*\bon )only \(",
@@ -52,12 +52,12 @@ def shape(tokens: list[Token]) -> str:
 
 
 @LEVEL_1.replaces(parser.read_ddl)
-def _read_ddl(current: AnyFunction, reader: TokenReader) -> DdlStatement:
-    start = reader.offset
+def _read_ddl(current: AnyFunction, reader: UtilityReader) -> DdlStatement:
+    start = reader.start
     statement: DdlStatement = current(reader)
     if isinstance(statement, AlterIndex) and statement.options:
         return NoEffect("ALTER INDEX", None if statement.if_exists else statement.name)
-    text = reader.slice(start, reader.previous_end())
+    text = reader.slice(start, reader.end)
     if isinstance(statement, CreateIndex):
         if statement.index.method not in BUILT_IN_METHODS:
             LEVEL_1.refuse(f"the index method {statement.index.method}")
@@ -129,7 +129,7 @@ def _continues_expression(current: AnyFunction, previous: Token | None, token: T
 
 
 @LEVEL_1.replaces(alter.skip_to_next_action)
-def _skip_to_next_action(_: AnyFunction, reader: TokenReader) -> tuple[int, int]:
+def _skip_to_next_action(_: AnyFunction, reader: UtilityReader) -> tuple[int, int]:
     offsets = constraints.skip_expression(reader)
     if reader.next_is("collate"):
         LEVEL_1.refuse("COLLATE outside parentheses in this expression")
@@ -137,7 +137,7 @@ def _skip_to_next_action(_: AnyFunction, reader: TokenReader) -> tuple[int, int]
 
 
 @LEVEL_1.replaces(type_names.read_plain_type)
-def _read_plain_type(current: AnyFunction, reader: TokenReader, token: Token) -> SqlType:
+def _read_plain_type(current: AnyFunction, reader: UtilityReader, token: Token) -> SqlType:
     if token.value == "char":  # Level 1 takes "char" for character.
         token = token._replace(kind=TokenKind.WORD)
     found: SqlType = current(reader, token)

@@ -8,7 +8,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.tokens import scan, tokenize
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 _SWITCHES: Final = ("analyze", "verbose", "costs", "settings", "buffers", "wal", "timing", "summary", "generic_plan")
 _TRUTH: Final = {"true": True, "on": True, "1": True, "false": False, "off": False, "0": False}
@@ -47,18 +48,18 @@ def read_explain(sql: str) -> ExplainOptions | None:
     first = next(scan(sql), None)
     if first is None or not first.is_word("explain"):
         return None
-    reader = TokenReader(sql, tokenize(sql))
+    reader = UtilityReader(sql, tokenize(sql))
     reader.take()
-    second = reader.peek(1)
+    second = reader.token(1)
     is_query = second is None or second.is_word("select", "values", "with", "table") or second.is_symbol("(")
-    if reader.next_is_symbol("(") and not is_query:
+    if reader.next_is("(") and not is_query:
         given = _in_parentheses(reader)
     else:
         given = {"analyze": bool(reader.accept_one_of("analyze", "analyse")), "verbose": bool(reader.accept("verbose"))}
     analyze, python = given.get("analyze", False), bool(reader.accept("python"))
     if reader.next_is("explain"):
-        raise reader.syntax_error(expected="a statement")
-    options = ExplainOptions(reader.offset, python=python, **({"timing": analyze, "summary": analyze} | given))
+        raise reader.error(expected="a statement")
+    options = ExplainOptions(reader.start, python=python, **({"timing": analyze, "summary": analyze} | given))
     if (options.wal or options.timing) and not analyze:
         raise _invalid(f"EXPLAIN option {'WAL' if options.wal else 'TIMING'} requires ANALYZE")
     if options.generic_plan and analyze:
@@ -68,22 +69,22 @@ def read_explain(sql: str) -> ExplainOptions | None:
     return options
 
 
-def _in_parentheses(reader: TokenReader) -> dict[str, Any]:
-    reader.expect_symbol("(")
+def _in_parentheses(reader: UtilityReader) -> dict[str, Any]:
+    reader.expect("(")
     given: dict[str, Any] = {}
-    while not given or reader.accept_symbol(","):
+    while not given or reader.accept(","):
         if _ends_option(reader):
-            raise reader.syntax_error(expected="an option")
+            raise reader.error(expected="an option")
         token = reader.take()
         name = "analyze" if token.value == "analyse" else token.value
-        with reader.at(token):
+        with reader.locating(token):
             given[name] = _value(name, None if _ends_option(reader) else reader.take().value)
-    reader.expect_symbol(")")
+    reader.expect(")")
     return given
 
 
-def _ends_option(reader: TokenReader) -> bool:
-    return reader.peek() is None or reader.next_is_symbol(",") or reader.next_is_symbol(")")
+def _ends_option(reader: UtilityReader) -> bool:
+    return reader.key in (END, ",", ")")
 
 
 def _value(name: str, value: str | None) -> str | bool:

@@ -18,7 +18,8 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
 @lazy_dataclass(frozen=True)
@@ -54,111 +55,106 @@ class Copy:
         return self if self.options.has_encoding else replace(self, options=replace(self.options, encoding=encoding))
 
 
-def read_copy(reader: TokenReader) -> Copy:
+def read_copy(reader: UtilityReader) -> Copy:
     """What follows COPY."""
     leading = {"format": BINARY} if reader.accept("binary") else {}
-    position = reader.offset
+    position = reader.start
     query = ""
     parts: tuple[str, ...] = ()
     columns: tuple[str, ...] = ()
-    if reader.next_is_symbol("("):
+    if reader.next_is("("):
         query = reader.slice(*reader.inside_parentheses()).strip()
     else:
         parts = reader.dotted_name("the name of a table")
-        columns = _column_list(reader) if reader.next_is_symbol("(") else ()
+        columns = _column_list(reader) if reader.next_is("(") else ()
     is_from = _direction(reader, may_be_from=not query)
     file = _file(reader, is_from=is_from)
-    with reader.at(reader.offset):
+    with reader.locating(reader.start):
         options = options_of(_options(reader) | leading, is_from=is_from)
     where = _where(reader, is_from=is_from)
     return Copy(".".join(parts), parts, columns, query, is_from, file, options, where, position, reader.text)
 
 
-def _column_list(reader: TokenReader) -> tuple[str, ...]:
-    reader.expect_symbol("(")
-    names = [reader.name("the name of a column")]
-    while reader.accept_symbol(","):
-        names.append(reader.name("the name of a column"))
-    reader.expect_symbol(")")
-    return tuple(names)
+def _column_list(reader: UtilityReader) -> tuple[str, ...]:
+    return tuple(reader.in_parentheses(lambda _: reader.name("the name of a column")))
 
 
-def _direction(reader: TokenReader, *, may_be_from: bool) -> bool:
+def _direction(reader: UtilityReader, *, may_be_from: bool) -> bool:
     if may_be_from and reader.accept("from"):
         return True
     if not reader.accept("to"):
-        raise reader.syntax_error(expected="FROM or TO" if may_be_from else "TO")
+        raise reader.error(expected="FROM or TO" if may_be_from else "TO")
     return False
 
 
-def _file(reader: TokenReader, *, is_from: bool) -> str | None:
-    token = reader.peek()
+def _file(reader: UtilityReader, *, is_from: bool) -> str | None:
+    token = reader.token()
     if token is not None and token.kind is TokenKind.STRING:
         return reader.take().value
     if reader.next_is("program"):
-        raise reader.not_supported("COPY ... PROGRAM")
+        raise reader.unsupported("COPY ... PROGRAM")
     if reader.accept_one_of("stdin", "stdout"):  # PostgreSQL takes either for both
         return None
-    raise reader.syntax_error(expected=f"the name of a file in quotes, or {'STDIN' if is_from else 'STDOUT'}")
+    raise reader.error(expected=f"the name of a file in quotes, or {'STDIN' if is_from else 'STDOUT'}")
 
 
-def _where(reader: TokenReader, *, is_from: bool) -> str:
+def _where(reader: UtilityReader, *, is_from: bool) -> str:
     if not reader.next_is("where"):
         return ""
     if not is_from:
-        raise reader.syntax_error(hint="WHERE clause not allowed with COPY TO; COPY (SELECT ...) TO has one.")
+        raise reader.error(hint="WHERE clause not allowed with COPY TO; COPY (SELECT ...) TO has one.")
     reader.take()
-    start = reader.offset
-    if reader.peek() is None:
-        raise reader.syntax_error(expected="a condition")
-    while reader.peek() is not None:
+    start = reader.start
+    if reader.key == END:
+        raise reader.error(expected="a condition")
+    while reader.key != END:
         reader.take()
-    return reader.slice(start, reader.previous_end())
+    return reader.slice(start, reader.end)
 
 
 # --- options -----------------------------------------------------------------------------------------------------------
 
 
-def _options(reader: TokenReader) -> dict[str, Any]:
+def _options(reader: UtilityReader) -> dict[str, Any]:
     if reader.accept_one_of("delimiters") or reader.accept("using", "delimiters"):
         return _older_options(reader, {"delimiter": _string(reader)})
     reader.accept("with")
-    if reader.next_is_symbol("("):
+    if reader.next_is("("):
         return _option_list(reader)
     return _older_options(reader, {})
 
 
-def _option_list(reader: TokenReader) -> dict[str, Any]:
-    reader.expect_symbol("(")
+def _option_list(reader: UtilityReader) -> dict[str, Any]:
+    reader.expect("(")
     given: dict[str, Any] = {}
     while True:
-        at = reader.offset
+        at = reader.start
         name = _word_or_string(reader)
         read = _NEWER.get(name)
-        with reader.at(at):
+        with reader.locating(at):
             if read is None:
                 raise ProgrammingError(f'option "{name}" not recognized', sqlstate=states.SYNTAX_ERROR)
             if name in given:
                 raise repeated()
         given[name] = read(reader)
-        if not reader.accept_symbol(","):
+        if not reader.accept(","):
             break
-    reader.expect_symbol(")")
+    reader.expect(")")
     return given
 
 
-def _older_options(reader: TokenReader, given: dict[str, Any]) -> dict[str, Any]:
-    while reader.peek() is not None and not reader.next_is("where"):
-        at = reader.offset
+def _older_options(reader: UtilityReader, given: dict[str, Any]) -> dict[str, Any]:
+    while reader.key != END and not reader.next_is("where"):
+        at = reader.start
         name, value = _older_option(reader)
         if name in given:
-            with reader.at(at):
+            with reader.locating(at):
                 raise repeated()
         given[name] = value
     return given
 
 
-def _older_option(reader: TokenReader) -> tuple[str, Any]:
+def _older_option(reader: UtilityReader) -> tuple[str, Any]:
     if reader.accept("csv"):
         return "format", CSV
     if reader.accept("header"):
@@ -168,43 +164,40 @@ def _older_option(reader: TokenReader) -> tuple[str, Any]:
             reader.accept("as")
             return name, _string(reader)
     if reader.accept("force", "quote"):
-        return "force_quote", EVERY if reader.accept_symbol("*") else _names(reader)
+        return "force_quote", EVERY if reader.accept("*") else _names(reader)
     if reader.accept("force", "not", "null"):
         return "force_not_null", _names(reader)
     if reader.accept("force", "null"):
         return "force_null", _names(reader)
     if flag := reader.accept_one_of("freeze", "skip_blank_lines"):
-        return flag.value, True
+        return flag, True
     if reader.accept("binary"):
         return "format", BINARY
-    raise reader.syntax_error(expected="an option of COPY")
+    raise reader.error(expected="an option of COPY")
 
 
-def _names(reader: TokenReader) -> tuple[str, ...]:
-    names = [reader.name("the name of a column")]
-    while reader.accept_symbol(","):
-        names.append(reader.name("the name of a column"))
-    return tuple(names)
+def _names(reader: UtilityReader) -> tuple[str, ...]:
+    return tuple(reader.list_of(lambda _: reader.name("the name of a column")))
 
 
-def _string(reader: TokenReader) -> str:
-    token = reader.peek()
+def _string(reader: UtilityReader) -> str:
+    token = reader.token()
     if token is None or token.kind is not TokenKind.STRING:
-        raise reader.syntax_error(expected="a string in quotes")
+        raise reader.error(expected="a string in quotes")
     return reader.take().value
 
 
-def _word_or_string(reader: TokenReader) -> str:
-    token = reader.peek()
+def _word_or_string(reader: UtilityReader) -> str:
+    token = reader.token()
     if token is None or token.kind not in (TokenKind.STRING, TokenKind.WORD, TokenKind.QUOTED_NAME, TokenKind.NUMBER):
-        raise reader.syntax_error(expected="a value")
+        raise reader.error(expected="a value")
     return reader.take().value
 
 
-def _format(reader: TokenReader) -> str:
-    at = reader.offset
+def _format(reader: UtilityReader) -> str:
+    at = reader.start
     name = _word_or_string(reader)
-    with reader.at(at):
+    with reader.locating(at):
         if name not in (TEXT, CSV, BINARY):
             message = f'COPY format "{name}" not recognized'
             hint = "The shell's \\copy reads and writes Parquet files." if name == "parquet" else None
@@ -212,11 +205,11 @@ def _format(reader: TokenReader) -> str:
     return name
 
 
-def _header(reader: TokenReader) -> int | str:
+def _header(reader: UtilityReader) -> int | str:
     """The number of header lines, or "match"."""
-    if reader.next_is_symbol(",") or reader.next_is_symbol(")"):
+    if reader.key in (",", ")"):
         return 1
-    at = reader.offset
+    at = reader.start
     word = _word_or_string(reader).lower()
     if word in ("true", "on"):
         return 1
@@ -226,24 +219,24 @@ def _header(reader: TokenReader) -> int | str:
         return int(word)
     if word == "match":
         return word
-    with reader.at(at):
+    with reader.locating(at):
         raise ProgrammingError('header requires a Boolean value or "match"', sqlstate=states.SYNTAX_ERROR)
 
 
-def _boolean(reader: TokenReader) -> bool:
-    if reader.next_is_symbol(",") or reader.next_is_symbol(")"):
+def _boolean(reader: UtilityReader) -> bool:
+    if reader.key in (",", ")"):
         return True
-    token = reader.peek()
+    token = reader.token()
     if token is None or token.value.lower() not in ("true", "on", "1", "false", "off", "0"):
-        raise reader.syntax_error(expected="a Boolean value")
+        raise reader.error(expected="a Boolean value")
     return reader.take().value.lower() in ("true", "on", "1")
 
 
-def _list_or_star(reader: TokenReader) -> tuple[str, ...]:
-    return EVERY if reader.accept_symbol("*") else _column_list(reader)
+def _list_or_star(reader: UtilityReader) -> tuple[str, ...]:
+    return EVERY if reader.accept("*") else _column_list(reader)
 
 
-_NEWER: Final[dict[str, Callable[[TokenReader], Any]]] = {
+_NEWER: Final[dict[str, Callable[[UtilityReader], Any]]] = {
     "format": _format,
     "header": _header,
     "skip_blank_lines": _boolean,

@@ -12,7 +12,8 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.syntax.reader import END
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
 def plan_do(planner: Planner, sql: str) -> Bound:
@@ -20,13 +21,13 @@ def plan_do(planner: Planner, sql: str) -> Bound:
     tokens = tokenize(sql)
     while tokens[-1].is_symbol(";"):
         tokens.pop()
-    reader, options = TokenReader(sql, tokens), dict[str, str]()
+    reader, options = UtilityReader(sql, tokens), dict[str, str]()
     reader.take()
-    while not options or reader.peek() is not None:
+    while not options or reader.key != END:
         option = "language" if reader.accept("language") else "body"
-        is_string = (token := reader.peek()) is not None and token.kind is TokenKind.STRING
+        is_string = (token := reader.token()) is not None and token.kind is TokenKind.STRING
         if option == "body" and not is_string:
-            raise reader.syntax_error(expected="the code as a string constant")
+            raise reader.error(expected="the code as a string constant")
         if option in options:
             raise ProgrammingError("conflicting or redundant options", sqlstate=states.SYNTAX_ERROR)
         options[option] = reader.take().value if is_string else reader.name("the name of a language")

@@ -68,8 +68,9 @@ from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_c
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.conflict_policy import NO_POLICY, ConflictPolicy
 from exdbsql.schema.model.table import OnCommit, StorageOption
+from exdbsql.schema.syntax.reader import END
 from exdbsql.schema.types.sql_types import INTERVAL
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
 @lazy_dataclass(frozen=True)
@@ -303,72 +304,65 @@ Control = (
 )
 
 
-def _one_of(reader: TokenReader, *words: str) -> str:
-    token = reader.accept_one_of(*words)
-    if token is None:
-        raise reader.syntax_error(expected=" or ".join(words).upper())
-    return token.value
-
-
-def _comment(reader: TokenReader) -> Control | None:
+def _comment(reader: UtilityReader) -> Control | None:
     if not reader.accept("on", "large", "object"):
         return None
     return CommentOnLargeObject(read_oid(reader), read_comment_text(reader))
 
 
-def _modes(reader: TokenReader) -> Modes:
+def _modes(reader: UtilityReader) -> Modes:
     isolation: str | None = None
     read_only: bool | None = None
     deferrable: bool | None = None
-    while reader.peek() is not None:
+    while reader.key != END:
         if reader.accept("isolation"):
             reader.expect("level")
             isolation = _level(reader)
         elif reader.accept("read"):
-            read_only = _one_of(reader, "only", "write") == "only"
+            read_only = reader.expect_one_of("only", "write") == "only"
         elif reader.accept("deferrable"):
             deferrable = True
         elif reader.accept("not", "deferrable"):
             deferrable = False
         else:
-            raise reader.syntax_error(expected="ISOLATION LEVEL, READ ONLY, READ WRITE or DEFERRABLE")
-        reader.accept_symbol(",")
+            raise reader.error(expected="ISOLATION LEVEL, READ ONLY, READ WRITE or DEFERRABLE")
+        reader.accept(",")
     return Modes(isolation, read_only, deferrable)
 
 
-def _level(reader: TokenReader) -> str:
+def _level(reader: UtilityReader) -> str:
     if reader.accept("serializable"):
         return SERIALIZABLE
     if reader.accept("repeatable"):
         reader.expect("read")
         return REPEATABLE_READ
     reader.expect("read")
-    return "read " + _one_of(reader, "committed", "uncommitted")
+    return "read " + reader.expect_one_of("committed", "uncommitted")
 
 
-def _begin(reader: TokenReader) -> Control:
+def _begin(reader: UtilityReader) -> Control:
     reader.accept_one_of("work", "transaction")
     return Begin(_modes(reader))
 
 
-def _start(reader: TokenReader) -> Control:
+def _start(reader: UtilityReader) -> Control:
     reader.expect("transaction")
     return Begin(_modes(reader), "START TRANSACTION")
 
 
-def _end_options(reader: TokenReader) -> bool:
+def _end_options(reader: UtilityReader) -> bool:
     """Consumes what may follow COMMIT and ROLLBACK; whether AND CHAIN does."""
     reader.accept_one_of("work", "transaction")
     if reader.next_is("prepared"):
-        raise reader.not_supported("two-phase commit")
+        raise reader.unsupported("two-phase commit")
     return not reader.accept("and", "no", "chain") and reader.accept("and", "chain")
 
 
-def _commit(reader: TokenReader) -> Control:
+def _commit(reader: UtilityReader) -> Control:
     return Commit(_end_options(reader))
 
 
-def _rollback(reader: TokenReader) -> Control:
+def _rollback(reader: UtilityReader) -> Control:
     chain = _end_options(reader)
     if not chain and reader.accept("to"):
         reader.accept("savepoint")
@@ -376,34 +370,34 @@ def _rollback(reader: TokenReader) -> Control:
     return Rollback(chain)
 
 
-def _savepoint(reader: TokenReader) -> Control:
+def _savepoint(reader: UtilityReader) -> Control:
     return SetSavepoint(reader.name("the name of a savepoint"))
 
 
-def _release(reader: TokenReader) -> Control:
+def _release(reader: UtilityReader) -> Control:
     reader.accept("savepoint")
     return Release(reader.name("the name of a savepoint"))
 
 
-def _set(reader: TokenReader) -> Control:
+def _set(reader: UtilityReader) -> Control:
     if reader.accept("constraints"):
         return _set_constraints(reader)
     if reader.accept("session", "characteristics", "as", "transaction"):
         return SetModes(_modes(reader), for_session=True)
     scope = reader.accept_one_of("session", "local")
-    local = scope is not None and scope.value == "local"
+    local = scope == "local"
     if reader.accept("transaction", "snapshot"):
-        if (token := reader.peek()) is None or token.kind is not TokenKind.STRING:
-            raise reader.syntax_error(expected="the result of pg_export_snapshot() as a string constant")
+        if (token := reader.token()) is None or token.kind is not TokenKind.STRING:
+            raise reader.error(expected="the result of pg_export_snapshot() as a string constant")
         return SetSnapshot(reader.take().value)
     if reader.accept("transaction"):
         return SetModes(_modes(reader), for_session=False)
     if reader.accept("time", "zone"):
         return SetVariable("timezone", _time_zone(reader), local)
     if reader.accept("xml", "option"):
-        return SetVariable("xmloption", _one_of(reader, "document", "content"), local)
+        return SetVariable("xmloption", reader.expect_one_of("document", "content"), local)
     if clause := _role_clause(reader):
-        if not reader.accept_symbol("="):
+        if not reader.accept("="):
             reader.accept("to")
         return SetVariable(clause, None if reader.accept("default") else _value(reader), local)
     name = _setting_name(reader)
@@ -411,13 +405,11 @@ def _set(reader: TokenReader) -> Control:
         return SetVariable(name, None, local, from_current=True)
     if name in _SHORT_FORMS:
         name = _SHORT_FORMS[name]
-    elif not reader.accept_symbol("="):
+    elif not reader.accept("="):
         reader.expect("to")
     if reader.accept("default"):
         return SetVariable(name, None, local)
-    values = [_value(reader)]
-    while reader.accept_symbol(","):
-        values.append(_value(reader))
+    values = reader.list_of(_value)
     if len(values) > 1 and name not in _LISTS:
         raise ProgrammingError(f"SET {name} takes only one argument", sqlstate=states.INVALID_PARAMETER_VALUE)
     return SetVariable(name, quote_names(values) if name == "search_path" else ", ".join(values), local)
@@ -427,7 +419,7 @@ _SHORT_FORMS = {"names": "client_encoding", "schema": "search_path"}
 _LISTS = ("datestyle", "search_path")
 
 
-def _time_zone(reader: TokenReader) -> str | None:
+def _time_zone(reader: UtilityReader) -> str | None:
     if reader.accept("interval"):
         offset = INTERVAL.parse(_value(reader))
         reader.accept("hour", "to", "minute")
@@ -435,19 +427,19 @@ def _time_zone(reader: TokenReader) -> str | None:
     return None if reader.accept_one_of("default", "local") else _value(reader)
 
 
-def _setting_name(reader: TokenReader) -> str:
+def _setting_name(reader: UtilityReader) -> str:
     return _dotted(reader, reader.name("the name of a setting")).lower()
 
 
-def _role_clause(reader: TokenReader) -> str:
+def _role_clause(reader: UtilityReader) -> str:
     if reader.accept("session", "authorization") or reader.accept("authorization"):
         return "session_authorization"
-    if (second := reader.peek(1)) is not None and second.is_symbol("."):
+    if reader.peek() == ".":
         return ""
     return "role" if reader.accept("role") else ""
 
 
-def _reset(reader: TokenReader) -> Control:
+def _reset(reader: UtilityReader) -> Control:
     if reader.accept("all"):
         return SetVariable("all", None, tag="RESET")
     if reader.accept("time", "zone"):
@@ -459,57 +451,57 @@ def _reset(reader: TokenReader) -> Control:
     return SetVariable(_setting_name(reader), None, tag="RESET")
 
 
-def _discard(reader: TokenReader) -> Control:
-    what = _one_of(reader, "all", "plans", "sequences", "temp", "temporary")
+def _discard(reader: UtilityReader) -> Control:
+    what = reader.expect_one_of("all", "plans", "sequences", "temp", "temporary")
     return Discard("temp" if what == "temporary" else what)
 
 
-def _lock(reader: TokenReader) -> Control:
+def _lock(reader: UtilityReader) -> Control:
     reader.accept("table")
     tables: list[tuple[tuple[str, ...], str]] = []
     only = []
-    while not tables or reader.accept_symbol(","):
+    while not tables or reader.accept(","):
         only.append(reader.next_is("only"))
         tables.append(_table_and_text(reader))
     mode = ACCESS_EXCLUSIVE_LOCK
     if reader.accept("in"):
         mode = next((one for one, words in KEYWORDS.items() if reader.accept(*words.split(), "mode")), 0)
         if not mode:
-            raise reader.syntax_error(expected="a lock mode, such as SHARE MODE")
+            raise reader.error(expected="a lock mode, such as SHARE MODE")
     named = tuple((".".join(parts), text) for parts, text in tables)
     return LockTables(named, mode, not reader.accept("nowait"), tuple(parts for parts, _ in tables), tuple(only))
 
 
-def _listen(reader: TokenReader) -> Control:
+def _listen(reader: UtilityReader) -> Control:
     return Listen(reader.name("the name of a channel"), True)
 
 
-def _unlisten(reader: TokenReader) -> Control:
-    return Listen("" if reader.accept_symbol("*") else reader.name("the name of a channel, or *"), False)
+def _unlisten(reader: UtilityReader) -> Control:
+    return Listen("" if reader.accept("*") else reader.name("the name of a channel, or *"), False)
 
 
-def _notify(reader: TokenReader) -> Control:
+def _notify(reader: UtilityReader) -> Control:
     channel = reader.name("the name of a channel")
-    if not reader.accept_symbol(","):
+    if not reader.accept(","):
         return Notify(channel, "")
-    if (token := reader.peek()) is None or token.kind is not TokenKind.STRING:
-        raise reader.syntax_error(hint="The payload must be a string constant. Use pg_notify() for other values.")
+    if (token := reader.token()) is None or token.kind is not TokenKind.STRING:
+        raise reader.error(hint="The payload must be a string constant. Use pg_notify() for other values.")
     return Notify(channel, reader.take().value)
 
 
-def _set_constraints(reader: TokenReader) -> Control:
+def _set_constraints(reader: UtilityReader) -> Control:
     parts = [] if reader.accept("all") else [reader.dotted_name("the name of a constraint, or ALL")]
-    while parts and reader.accept_symbol(","):
+    while parts and reader.accept(","):
         parts.append(reader.dotted_name("the name of a constraint"))
-    is_deferred = _one_of(reader, "deferred", "immediate") == "deferred"
+    is_deferred = reader.expect_one_of("deferred", "immediate") == "deferred"
     return SetConstraints(tuple(map(".".join, parts)) or None, is_deferred, tuple(parts))
 
 
-def _truncate(reader: TokenReader) -> Control:
+def _truncate(reader: UtilityReader) -> Control:
     reader.accept("table")
     tables: list[tuple[str, ...]] = []
     only = []
-    while not tables or reader.accept_symbol(","):
+    while not tables or reader.accept(","):
         only.append(reader.next_is("only"))
         tables.append(_table_and_text(reader)[0])
     restart = reader.accept("restart", "identity")
@@ -521,43 +513,43 @@ def _truncate(reader: TokenReader) -> Control:
     return Truncate(tuple(map(".".join, tables)), restart, cascade, tuple(tables), tuple(only))
 
 
-def _table_and_text(reader: TokenReader) -> tuple[tuple[str, ...], str]:
+def _table_and_text(reader: UtilityReader) -> tuple[tuple[str, ...], str]:
     """The name of a table and its text, without ONLY or ``*``."""
-    in_parentheses = reader.accept("only") and reader.accept_symbol("(")
-    start = reader.offset
-    found = reader.dotted_name("the name of a table"), reader.slice(start, reader.previous_end())
+    in_parentheses = reader.accept("only") and reader.accept("(")
+    start = reader.start
+    found = reader.dotted_name("the name of a table"), reader.slice(start, reader.end)
     if in_parentheses:
-        reader.expect_symbol(")")
+        reader.expect(")")
     else:
-        reader.accept_symbol("*")
+        reader.accept("*")
     return found
 
 
-def _create(reader: TokenReader) -> Control | None:
+def _create(reader: UtilityReader) -> Control | None:
     return read_create_materialized(reader) if reader.accept("materialized", "view") else _create_table_as(reader)
 
 
-def _create_table_as(reader: TokenReader) -> Control | None:
+def _create_table_as(reader: UtilityReader) -> Control | None:
     """What follows CREATE, if it is TABLE ... AS; None, whatever was consumed, if it is not."""
-    kind = reader.accept_one_of("local", "distributed", "replicated")
+    kind = reader.accept_token("local", "distributed", "replicated")
     is_temporary = accept_temporary(reader, kind)
     if not is_temporary:
         reader.accept("unlogged")
     if not reader.accept("table"):
         return None
     if_not_exists = reader.accept("if", "not", "exists")
-    token = reader.peek()
+    token = reader.token()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
         return None
     parts = reader.dotted_name("the name of a table")
     name = ".".join(parts).removeprefix("public.")
     columns: list[str] = []
-    if reader.accept_symbol("("):
-        while (token := reader.peek()) is not None and token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME):
+    if reader.accept("("):
+        while (token := reader.token()) is not None and token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME):
             columns.append(reader.take().value)
-            if not reader.accept_symbol(","):
+            if not reader.accept(","):
                 break
-        if not reader.accept_symbol(")"):
+        if not reader.accept(")"):
             return None
     is_temporary |= name.startswith(f"{TEMPORARY_SCHEMA}.")
     parameters = accept_storage(reader)
@@ -566,16 +558,16 @@ def _create_table_as(reader: TokenReader) -> Control | None:
     accept_tablespace(reader)
     if not reader.accept("as"):
         return None
-    if reader.peek() is None:
-        raise reader.syntax_error(expected="a query")
-    start = end = reader.offset
+    if reader.key == END:
+        raise reader.error(expected="a query")
+    start = end = reader.start
     with_data = True
-    while reader.peek() is not None:
+    while reader.key != END:
         if reader.accept("with", "no", "data"):
             with_data = False
         elif not reader.accept("with", "data"):
             reader.take()
-            end = reader.previous_end()
+            end = reader.end
     kind_word = "" if kind is None or is_temporary else kind.value.upper()
     name = name.removeprefix(f"{TEMPORARY_SCHEMA}.")
     query = reader.slice(start, end)
@@ -594,44 +586,44 @@ def _create_table_as(reader: TokenReader) -> Control | None:
     )
 
 
-def _dotted(reader: TokenReader, name: str) -> str:
-    while reader.accept_symbol("."):
+def _dotted(reader: UtilityReader, name: str) -> str:
+    while reader.accept("."):
         name += "." + reader.name("the rest of the name")
     return name
 
 
-def _value(reader: TokenReader) -> str:
-    sign = "-" if not reader.accept_symbol("+") and reader.accept_symbol("-") else ""
-    token = reader.peek()
+def _value(reader: UtilityReader) -> str:
+    sign = "-" if not reader.accept("+") and reader.accept("-") else ""
+    token = reader.token()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME, TokenKind.STRING, TokenKind.NUMBER):
-        raise reader.syntax_error(expected="a value")
+        raise reader.error(expected="a value")
     value = reader.take().value
     is_integer = token.kind is TokenKind.NUMBER and value.isdecimal()
     return sign + ((value.lstrip("0") or "0") if is_integer else value)  # in a string, a leading zero means octal
 
 
-def _show(reader: TokenReader) -> Control:
-    position = reader.offset
+def _show(reader: UtilityReader) -> Control:
+    position = reader.start
     words: list[str] = []
-    while (token := reader.peek()) is not None:
+    while (token := reader.token()) is not None:
         if token.kind is TokenKind.STRING and words:
             words.append(reader.take().value)
             continue
         if token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
-            raise reader.syntax_error(expected="what to show")
+            raise reader.error(expected="what to show")
         words.append(_dotted(reader, reader.take().value))
     if not words:
-        raise reader.syntax_error(
+        raise reader.error(
             expected="CLUSTER, NODES, QUORUM, UNSHIPPED, TABLES, COLUMNS, INDEXES, CREATE TABLE, ALL or a setting"
         )
     return Show(tuple(words), position, reader.text)
 
 
-def _alter(reader: TokenReader) -> Control | None:
+def _alter(reader: UtilityReader) -> Control | None:
     return read_alter_cluster(reader) if reader.accept("cluster") else None
 
 
-_READERS: dict[str, Callable[[TokenReader], Control | None]] = {
+_READERS: dict[str, Callable[[UtilityReader], Control | None]] = {
     "alter": _alter,
     "begin": _begin,
     "start": _start,
@@ -688,7 +680,7 @@ def parse_control(text: str) -> Control | None:
     tokens = tokenize(text)
     while tokens[-1].is_symbol(";"):
         tokens.pop()
-    reader = TokenReader(text, tokens)
+    reader = UtilityReader(text, tokens)
     reader.take()
     control = read(reader)
     if control is not None:
@@ -701,4 +693,4 @@ def _access_text(text: str, first: Token) -> AccessText | None:
     if not first.is_word("create", "alter", "drop", "grant", "revoke", "reassign"):
         return None
     tokens = list(islice(scan(text), None if first.is_word("alter") else LOOKAHEAD))  # OWNER TO follows a signature
-    return AccessText(text) if is_access_statement(TokenReader(text, tokens)) else None
+    return AccessText(text) if is_access_statement(UtilityReader(text, tokens)) else None

@@ -16,8 +16,8 @@ from exdbsql.engine.query.semantics.parameters import in_order
 from exdbsql.schema.base.lazy_dataclasses import lazy_dataclass
 from exdbsql.schema.syntax.nodes import Expression
 from exdbsql.schema.syntax.operators import read_expression
-from exdbsql.schema.syntax.reader import Placeholders, Reader, syntax_error
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.syntax.reader import END, Placeholders, Reader, syntax_error
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
 @lazy_dataclass(frozen=True)
@@ -60,11 +60,11 @@ class Evict:
     parameters: Any = None
 
 
-def read_exchange(reader: TokenReader, *, push: bool) -> Exchange:
+def read_exchange(reader: UtilityReader, *, push: bool) -> Exchange:
     """Read what follows SCATTER or GATHER."""
     reader.accept_one_of("table", "tables")
-    if reader.peek() is None or reader.next_is("to") or reader.next_is("from"):
-        raise reader.syntax_error(expected="the name of a DISTRIBUTED table, or ALL")
+    if reader.key in (END, "to", "from"):
+        raise reader.error(expected="the name of a DISTRIBUTED table, or ALL")
     tables, where = (None, Conditions()) if reader.accept("all") else _tables(reader)
     _refuse_where(reader)
     reader.expect("to" if push else "from")
@@ -73,7 +73,7 @@ def read_exchange(reader: TokenReader, *, push: bool) -> Exchange:
     return Exchange(push, tables, nodes, _keep(reader), where)
 
 
-def read_evict(reader: TokenReader) -> Evict:
+def read_evict(reader: UtilityReader) -> Evict:
     """Read what follows EVICT."""
     reader.accept_one_of("table", "tables")
     tables, where = _tables(reader)
@@ -83,56 +83,56 @@ def read_evict(reader: TokenReader) -> Evict:
     return Evict(tables, nodes, where)
 
 
-def _refuse_where(reader: TokenReader) -> None:
+def _refuse_where(reader: UtilityReader) -> None:
     if reader.next_is("where"):
-        raise reader.syntax_error(hint="Write WHERE after the name of its table.")
+        raise reader.error(hint="Write WHERE after the name of its table.")
 
 
-def _tables(reader: TokenReader) -> tuple[tuple[str, ...], Conditions]:
+def _tables(reader: UtilityReader) -> tuple[tuple[str, ...], Conditions]:
     expressions = Reader(reader.text)
     tables: list[str] = []
     conditions: dict[str, Expression] = {}
     queries: list[str] = []
     bare_at = None
-    while not tables or reader.accept_symbol(","):
-        start, bare_at = reader.offset, None
+    while not tables or reader.accept(","):
+        start, bare_at = reader.start, None
         name = ".".join(reader.dotted_name("the name of a DISTRIBUTED table"))
         tables.append(name)
         if reader.accept("where"):
-            bare_at = None if reader.text.startswith("(", reader.offset) else reader.offset
+            bare_at = None if reader.text.startswith("(", reader.start) else reader.start
             conditions[name] = _condition(reader, expressions)
-            queries.append(f"SELECT 1 FROM {reader.slice(start, reader.previous_end())}")
+            queries.append(f"SELECT 1 FROM {reader.slice(start, reader.end)}")
     if bare_at is not None and len(queries) < len(tables):
         hint = "Give each table its own WHERE, or put the condition in parentheses to confirm this."
         raise syntax_error(reader.text, bare_at, f'the condition would apply only to table "{tables[-1]}"', hint)
     return tuple(tables), Conditions(conditions, expressions.placeholders, " UNION ALL ".join(queries))
 
 
-def _condition(reader: TokenReader, expressions: Reader) -> Expression:
+def _condition(reader: UtilityReader, expressions: Reader) -> Expression:
     """Read an expression with the parser of queries, and move `reader` past it."""
-    while expressions.start < reader.previous_end():
+    while expressions.start < reader.end:
         expressions.take()
     condition = read_expression(expressions)
-    while reader.previous_end() < expressions.end:
+    while reader.end < expressions.end:
         reader.take()
     return condition
 
 
-def _keep(reader: TokenReader) -> str | None:
+def _keep(reader: UtilityReader) -> str | None:
     if not reader.accept("on"):
         return None
     reader.expect("conflict")
     reader.expect("keep")
     if (side := reader.accept_one_of("source", "target")) is None:
-        raise reader.syntax_error(expected="SOURCE or TARGET")
-    return side.value
+        raise reader.error(expected="SOURCE or TARGET")
+    return side
 
 
-def _nodes(reader: TokenReader) -> tuple[int, ...]:
+def _nodes(reader: UtilityReader) -> tuple[int, ...]:
     reader.accept_one_of("node", "nodes")
     nodes: list[int] = []
-    while not nodes or reader.accept_symbol(","):
-        if (sign := reader.peek()) is not None and sign.is_symbol("-"):
-            raise reader.syntax_error(expected="the id of a node")
+    while not nodes or reader.accept(","):
+        if reader.key == "-":
+            raise reader.error(expected="the id of a node")
         nodes.append(reader.integer("the id of a node"))
     return tuple(nodes)

@@ -5,7 +5,7 @@ from exdbsql.schema.ddl.materialized_views import read_query, read_with_data
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists
 from exdbsql.schema.ddl.storage import accept_tablespace, accept_view_parameters
 from exdbsql.schema.model.table import StorageOption
-from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.utility_reader import UtilityReader
 
 
 @lazy_dataclass(frozen=True)
@@ -21,12 +21,12 @@ class Materialize:
     storage: StorageOption = "auto"
 
 
-def read_create_materialized(reader: TokenReader) -> Materialize | None:
+def read_create_materialized(reader: UtilityReader) -> Materialize | None:
     """What follows CREATE MATERIALIZED VIEW. The form with column types is plain DDL and gives None."""
     if_not_exists, name = read_if_not_exists(reader), reader.dotted_name()
     columns: tuple[str, ...] = ()
-    if reader.next_is_symbol("("):
-        if (token := reader.peek(2)) is not None and token.value not in (",", ")"):
+    if reader.next_is("("):
+        if (token := reader.token(2)) is not None and token.value not in (",", ")"):
             return None
         columns = tuple(column for column, _ in read_column_names(reader))
     reader.accept("using", "heap")
@@ -35,7 +35,7 @@ def read_create_materialized(reader: TokenReader) -> Materialize | None:
     return Materialize(name, read_query(reader), read_with_data(reader), columns, if_not_exists, storage=storage)
 
 
-def read_refresh(reader: TokenReader) -> Materialize:
+def read_refresh(reader: UtilityReader) -> Materialize:
     """What follows REFRESH. CONCURRENTLY only selects a table lock that admits readers."""
     reader.expect("materialized", "view")
     concurrently = reader.accept("concurrently")

@@ -1,0 +1,158 @@
+"""`UtilityReader`, which adds stored names and user-defined types to the token reader."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from types import MappingProxyType
+
+from exdbsql.schema.base.identifiers import NOT_A_NAME, check_name, quote_name
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, TEMPORARY_SCHEMA, temporary_name
+from exdbsql.schema.base.tokens import Token
+from exdbsql.schema.errors import Error
+from exdbsql.schema.syntax.reader import END, NUMBER, Reader
+from exdbsql.schema.types.sql_types import SqlType
+
+
+class UtilityReader(Reader):
+    """The reader of DDL, of the other utility statements and of type names.
+
+    `text` is the whole text that the token offsets refer to. `end` is the offset at which the statement ends. `types`
+    holds the user-defined types by name.
+    """
+
+    def __init__(
+        self,
+        text: str,
+        tokens: Sequence[Token],
+        end: int | None = None,
+        types: Mapping[str, SqlType] = MappingProxyType({}),
+    ) -> None:
+        super().__init__(text, list(tokens), len(text) if end is None else end)
+        self.types = types
+        self.replacements: dict[tuple[int, int], str] = {}
+        """By span, the stored names that differ from the text (:mod:`exdbsql.schema.ddl.resolution`)."""
+        self.recursive_name: str | None = None
+        """The name by which the query of a recursive view refers to itself."""
+
+    def take(self) -> Token:
+        """Consume the next token. Raises a syntax error at the end of the statement."""
+        if self.key == END:
+            raise self.error()
+        return super().take()
+
+    def expect(self, *keys: str) -> None:
+        """Consume a symbol or a phrase of keywords, or raise a syntax error at its beginning."""
+        if not self.accept(*keys):
+            raise self.error(expected=" ".join(keys).upper() if keys[0].isidentifier() else f'"{keys[0]}"')
+
+    def name(self, what: str = "a name") -> str:
+        """Consumes an identifier. `what` describes it in the hint of a syntax error."""
+        if not self.is_label():
+            raise self.error(expected=what)
+        if self.key in NOT_A_NAME:
+            raise self.error(f'{self.key.upper()} is a reserved word; as {what} it must be quoted: "{self.key}".')
+        with self.locating(self.start):
+            check_name(self.tokens[self.at].value)
+        return self.take().value
+
+    def dotted_name(self, what: str = "a name") -> tuple[str, ...]:
+        """Consume identifiers that dots separate. A reserved word is allowed after a dot."""
+        parts = [self.name(what)]
+        while self.accept("."):
+            parts.append(self.take().value if self.key in NOT_A_NAME else self.name(what))
+        return tuple(parts)
+
+    def object_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
+        """The stored name for a name between two offsets."""
+        if parts[:-1] == (TEMPORARY_SCHEMA,):
+            return temporary_name(parts[-1])
+        if parts[:-1] not in ((), (PUBLIC_SCHEMA,)):
+            raise self.unsupported(
+                "a schema other than public in a list of definitions",
+                at=next(t for t in self.tokens if t.start == start),
+                hint="Execute each statement separately.",
+            )
+        return parts[-1]
+
+    def identity_sequence_name(self) -> str:
+        """Consume the name after SEQUENCE NAME, and return its stored name."""
+        start = self.start
+        return self.object_name(self.dotted_name(), start, self.end)
+
+    def entry_name(self, part: str, *, new: bool = False) -> str:
+        """Consume the name of an entry in a part of the dictionary, such as a collation. Return its stored name."""
+        start = self.start
+        return self.object_name(self.dotted_name("a name"), start, self.end)
+
+    def column_name(self, hint: str) -> tuple[str, str]:
+        """Consume ``[schema.]table.column`` and return the table's stored name and the column."""
+        start, parts = self.start, self.dotted_name("a table and a column")
+        if len(parts) < 2:
+            raise self.error(hint=hint)
+        return self.object_name(parts[:-1], start, self.tokens[self.at - 3].end), parts[-1]
+
+    def schema_name(self) -> str:
+        """Consume the stored name of a schema."""
+        return self.name("a schema name")
+
+    def database_name(self, *, new: bool = False) -> str:
+        """Consume the name of a database, which is "" for the default one."""
+        return "" if not new and self.accept("default") else self.name("a database name")
+
+    def user_type(self, is_built_in: Callable[[str], bool]) -> SqlType | None:
+        """Consume the name of a user-defined type, if one comes next."""
+        tokens = [token for ahead in range(3 if self.peek() == "." else 1) if (token := self.token(ahead))]
+        parts = tuple(token.value for token in tokens[::2])
+        made = self.types.get(SEPARATOR.join(parts))
+        if parts[:-1] == (PUBLIC_SCHEMA,) and (plain := self.types.get(parts[-1])) and plain.name == parts[-1]:
+            made = plain
+        if made is None or (len(parts) == 1 and is_built_in(parts[0])) or self.next_is("double", "precision"):
+            return None
+        self.move_to(self.at + len(tokens))
+        self.note_name(made.name, parts, tokens[0].start, tokens[-1].end)
+        return made
+
+    def note_name(self, stored: str, parts: tuple[str, ...], start: int, end: int) -> None:
+        """Record a replacement unless the text already spells the stored name."""
+        if stored != parts[-1] or len(parts) > 2:
+            self.replacements[start, end] = f" {quote_name(stored)} "
+
+    def next_is_number(self) -> bool:
+        """Whether a number, or a sign before one, comes next."""
+        return self.key in (NUMBER, "-", "+")
+
+    def integer(self, what: str) -> int:
+        """A whole number of at most 19 digits with an optional sign, consumed."""
+        sign = -1 if self.accept_one_of("-", "+") == "-" else 1
+        digits = self.tokens[self.at].value
+        if self.key != NUMBER or not digits.isdecimal() or len(digits) > 19:
+            raise self.error(expected=what)
+        return sign * int(self.take().value)
+
+    def inside_parentheses(self) -> tuple[int, int]:
+        """Consumes a parenthesised group; gives the offsets of what is between the outer parentheses."""
+        self.expect("(")
+        start = self.start
+        depth = 1
+        while True:
+            token = self.take()
+            depth += token.is_symbol("(") - token.is_symbol(")")
+            if depth == 0:
+                return start, token.start
+
+    def slice(self, start: int, end: int) -> str:
+        """The text between two offsets."""
+        return self.text[start:end]
+
+    @contextmanager
+    def locating(self, token: Token | int | None) -> Iterator[None]:
+        """Sets the position of an error raised in the block, unless the error has one."""
+        try:
+            yield
+        except Error as problem:
+            if problem.position is None:
+                problem.position = token if isinstance(token, int) else (token or self.tokens[-1]).start
+                problem.statement = self.text
+            raise
+
+    def _hint(self, expected: str | None) -> str | None:
+        return f"Expected {expected} here." if expected else None
