@@ -131,7 +131,8 @@ def _read_use_index(reader: UtilityReader) -> UseIndex | None:
 
 def _read_add_constraint(reader: UtilityReader, table: str) -> AlterAction:
     draft = TableDraft(table)
-    read_table_constraint(reader, draft)
+    if not read_table_constraint(reader, draft):
+        raise reader.error(expected="FOREIGN KEY or NOT NULL")
     if draft.not_null:
         return _add_not_null(reader, draft)
     action = replace(constraints_of(reader, draft)[0], include=tuple(name for name, _ in draft.included))

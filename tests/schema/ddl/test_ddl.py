@@ -202,3 +202,9 @@ def test_is_ddl() -> None:
     assert is_ddl(first_keywords("drop index i"))
     assert not is_ddl(first_keywords("select 1"))
     assert not is_ddl(())
+
+
+@pytest.mark.parametrize("word", ["FOREIGN", "NOT"])
+def test_an_unfinished_constraint_is_a_syntax_error(word):
+    with pytest.raises(ProgrammingError, match="FOREIGN KEY or NOT NULL"):
+        parse_ddl(f"ALTER TABLE t ADD {word}")
