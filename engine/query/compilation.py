@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from sys import getsizeof
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from weakref import WeakKeyDictionary
 
 from exdbsql.engine.ddl.table_locks import locks_of_change
 from exdbsql.engine.mvcc.tables.catalog import Catalog
@@ -23,6 +24,7 @@ from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_bi
 from exdbsql.engine.query.functions.output_forms import with_output_forms
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.expressions import Call, Exists, HasMatch, InArray, InList, InSubquery
+from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.ir.plan import Join, Limit, walk
 from exdbsql.engine.query.ir.setting_dependence import reads_settings
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update
@@ -89,6 +91,7 @@ class PlanOwner(Protocol):
     path: SearchPath
     user_functions: UserFunctions
     make_room: Callable[[int], None]
+    catalog_values: WeakKeyDictionary[PerDictionary[Any], None]
 
     def prepare_typed(
         self, dependencies: PlanDependencies, dictionary: Dictionary, sql: str, types: ParameterTypes
@@ -272,6 +275,7 @@ def _plan(
     statistics = DatabaseStatistics(database, context, execution, pinnable)
     try:
         bound = bind_statement(parsed.tree, context, statistics)
+        planner.catalog_values.update({one: None for one in context.made.values() if type(one) is PerDictionary})
     except ProgrammingError as error:
         error._table_ids = tuple(table.id for table in context.tables.values())
         raise

@@ -16,6 +16,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any, Final
+from weakref import WeakKeyDictionary
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog, Definitions, definitions_in_force
 from exdbsql.engine.mvcc.tables.definition_compiler import register_compiler
@@ -24,6 +25,7 @@ from exdbsql.engine.query.compilation import Given, Source, compile_source
 from exdbsql.engine.query.definitions.compiler import COMPILER, view_resolver
 from exdbsql.engine.query.explain.statement import explaining
 from exdbsql.engine.query.functions.user_functions import UserFunctions
+from exdbsql.engine.query.ir.per_dictionary import PerDictionary
 from exdbsql.engine.query.parser.explain_options import ExplainOptions, read_explain
 from exdbsql.engine.query.parser.lexical import lift_literals
 from exdbsql.engine.query.parser.literal_lists import Layout, find_layout
@@ -66,6 +68,7 @@ class Planner:
     Attributes:
         lasting: the plans that may outlive DDL.
         routines: the compiled routines.
+        catalog_values: what its plans have derived from the whole dictionary. DDL releases it.
         make_room: called with the size of a new plan before it is cached. It may call `forget`.
     """
 
@@ -82,6 +85,7 @@ class Planner:
         self.catalog = catalog
         self.lasting: LastingShapes[Template] = LastingShapes()
         self.routines = CodeCache(CACHED_SHAPES)
+        self.catalog_values: WeakKeyDictionary[PerDictionary[Any], None] = WeakKeyDictionary()
         self.make_room: Callable[[int], None] = lambda size: None
         self._plans: _Plans | None = None
 
@@ -96,6 +100,9 @@ class Planner:
         if plans is None or plans.database is not self.catalog.in_force:
             plans = self._plans = _Plans(definitions_in_force(self.catalog), self)
             self.lasting.release_dropped()
+            for reference in self.catalog_values.keyrefs():
+                if (value := reference()) is not None:
+                    value.release()
         return plans
 
     def prepare(self, sql: str, types: ParameterTypes = ()) -> Bound:
@@ -142,8 +149,9 @@ class Planner:
             try:
                 bound = prepare(plans, *arguments)
             except Exception as error:
-                if plans.database is self.catalog.in_force or failure == (failure := repr(error)):
+                if plans.database is self.catalog.in_force or failure == repr(error):
                     raise
+                failure = repr(error)
                 continue
             if plans.database is self.catalog.in_force:
                 return bound

@@ -432,7 +432,7 @@ class Session:
         self.host.forget()
 
     def forget_plans(self) -> None:
-        """DISCARD PLANS: plan the statements of this session anew."""
+        """DISCARD PLANS: discard the plans that this session uses, also those that it shares."""
         self.plans.statements.forget_plans()
         self.host.forget()
 

@@ -154,10 +154,10 @@ def compile_function(module: Module, arguments: Sequence[str], result: str) -> C
 
 
 def _body(module: Module, result: str) -> list[str]:
-    return [*clock_lines(module), *chain.from_iterable(module.deferred), *module.root.lines, f"return {result}"]
+    return [*prologue_lines(module), *chain.from_iterable(module.deferred), *module.root.lines, f"return {result}"]
 
 
-def clock_lines(module: Module) -> list[str]:
+def prologue_lines(module: Module) -> list[str]:
     """Lines that read the clocks and the dictionary, if a function uses them."""
     body: list[str] = []
     if module.of_dictionary:

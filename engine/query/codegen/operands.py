@@ -8,7 +8,7 @@ from itertools import chain
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.tables.catalog import Catalog
-from exdbsql.engine.query.codegen.function import clock_lines
+from exdbsql.engine.query.codegen.function import prologue_lines
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import (
@@ -124,7 +124,7 @@ def compile_filters(catalog: Catalog, rel: int, conditions: Sequence[Expr]) -> C
 
 def _function(module: Module, arguments: str, result: str) -> Callable[..., Any]:
     body = [f"p{slot} = p[{slot}]" for slot in sorted(module.slots)]
-    body += [*clock_lines(module), *chain.from_iterable(module.deferred), *module.root.lines, f"return {result}"]
+    body += [*prologue_lines(module), *chain.from_iterable(module.deferred), *module.root.lines, f"return {result}"]
     if module.numeric:
         body = ["with localcontext(NUMERIC_CONTEXT):", *indented(body)]
     return module.common_function("operand", [f"def operand({arguments}):", *indented(body)])

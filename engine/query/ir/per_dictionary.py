@@ -16,17 +16,23 @@ T = TypeVar("T")
 
 
 class PerDictionary(Generic[T]):
-    """A value that is made from a dictionary. The latest one is kept."""
+    """A value that is made from a dictionary. The latest one is kept until `release`."""
 
     def __init__(self, make: Callable[[Dictionary], T], dictionary: Dictionary) -> None:
-        self._make, self._latest = make, (dictionary, make(dictionary))
+        self._make, self._planned = make, dictionary
+        self._latest: tuple[Dictionary, T] | None = dictionary, make(dictionary)
 
     def at(self, dictionary: Dictionary | None) -> T:
-        """The value for a dictionary. Estimates, which have none, get the latest value."""
-        known, value = self._latest
-        if dictionary is not known and dictionary is not None:
-            self._latest = dictionary, (value := self._make(dictionary))
-        return value
+        """The value for a dictionary. Estimates, which have none, get that of any."""
+        latest = self._latest
+        if latest is None or (dictionary is not latest[0] and dictionary is not None):
+            wanted = self._planned if dictionary is None else dictionary
+            latest = self._latest = wanted, self._make(wanted)
+        return latest[1]
+
+    def release(self) -> None:
+        """Free the value, which may hold the rows of a catalog."""
+        self._latest = None
 
 
 def visible_dictionary(transaction: Any) -> Dictionary | None:

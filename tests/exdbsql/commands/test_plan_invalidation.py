@@ -2,12 +2,14 @@
 
 import gc
 import weakref
+from contextlib import closing
 from contextvars import Context
 
 import pytest
 
 import exdbsql
 from exdbsql.engine.query import compilation
+from exdbsql.engine.query.catalog.readers import CatalogReader
 from exdbsql.schema.base.stored_names import temporary_name
 
 SCHEMA = """
@@ -229,3 +231,17 @@ def test_shared_plans_do_not_keep_a_temporary_table(con):
     con.execute("DROP TABLE own")
     gc.collect()
     assert index() is None
+
+
+def test_ddl_frees_the_catalog_rows_of_idle_plans():
+    def readers():
+        gc.collect()
+        return sum(type(one) is CatalogReader for one in gc.get_objects())
+
+    with closing(exdbsql.connect()) as connection:
+        connection.autocommit, before = True, readers()
+        for number in range(10):
+            connection.execute(f"SELECT count(*) AS c{number} FROM pg_attribute")
+            connection.execute(f"CREATE TABLE t{number} ()")
+        connection.execute("SELECT 1")
+        assert readers() <= before
